@@ -3,7 +3,7 @@
 //! clap has one heading for all subcommands. So it renders each group as the help of a command of its own, and the
 //! results take the place of its list.
 
-use clap::{Command, Parser, error::ErrorKind};
+use clap::Command;
 
 /// A heading, and its commands in the order of the help.
 type Group = (&'static str, &'static [&'static str]);
@@ -37,18 +37,12 @@ const ADMIN: &[Group] = &[
     ("Get support", &["report", "webhook"]),
 ];
 
-/// Parses the command line, or ends the process with the help or an error.
-pub(crate) fn parse<Args: Parser>() -> Args {
-    Args::try_parse().unwrap_or_else(|error| match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            let mut program = Args::command();
-            for (name, groups) in GROUPED {
-                program = program.mut_subcommand(name, |command| with_groups(command, groups));
-            }
-            program.try_get_matches().err().unwrap_or(error).exit()
-        }
-        _ => error.exit(),
-    })
+/// Returns the program with its commands in groups.
+pub(crate) fn grouped(mut program: Command) -> Command {
+    for (name, groups) in GROUPED {
+        program = program.mut_subcommand(name, |command| with_groups(command, groups));
+    }
+    program
 }
 
 fn with_groups(command: Command, groups: &[Group]) -> Command {

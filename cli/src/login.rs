@@ -1,6 +1,6 @@
 //! Logs in at an identity provider, and keeps the login in a file that only its owner can read.
 
-use crate::{failure::Failure, output::Output, passphrase::passphrase};
+use crate::{failure::Failure, output::Output, passphrase::passphrase_of_option};
 use atomic_file::{Access, Draft};
 use client::{Login, ProviderReply};
 use node::{
@@ -41,7 +41,8 @@ impl LoginArgs {
             Some(id) => {
                 let file = self.client_secret_file.as_deref();
                 let source = file.unwrap_or(Path::new("the input"));
-                let secret = decode(source, &passphrase(file, "the client")?)?;
+                let typed = passphrase_of_option(file, "the client", "--client-secret-file")?;
+                let secret = decode(source, &typed)?;
                 Flow::ClientCredentials(id.clone(), secret, self.scope.clone())
             }
             None if self.browser => Flow::Browser(self.port.unwrap_or_default()),

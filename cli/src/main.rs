@@ -3,6 +3,7 @@
 
 mod advice;
 mod allocator;
+mod arguments;
 mod bench;
 mod command;
 mod demo;
@@ -70,7 +71,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let args: Args = help::parse();
+    let args: Args = arguments::parse();
     let output = Output::new(args.json);
     let is_node = matches!(args.command, Command::Node(_));
     let code = run(args.command, &output).map_or_else(|failure| output.failure(&failure), |()| 0);

@@ -16,26 +16,53 @@ use types::Secret;
 
 /// Minimum length of a new passphrase, in characters.
 const LENGTH_MIN: usize = 8;
+const PASSPHRASE_OPTION: &str = "--passphrase-file";
+
+/// Checks that the argument for the file of a secret is a path. The error names only the `option`, because the argument
+/// may be the secret itself.
+pub(crate) fn check_path(file: &Path, option: &str) -> Result<(), Failure> {
+    match file.symlink_metadata() {
+        Ok(_) => Ok(()),
+        Err(error) => Err(Failure::usage(format!(
+            "{option}: the file cannot be read: {error}; give its path, not its content"
+        ))),
+    }
+}
+
+/// Reads the file of a secret, which `option` has named.
+pub(crate) fn read_file(file: &Path, option: &str) -> Result<Secret, Failure> {
+    check_path(file, option)?;
+    Ok(read_secret(file)?)
+}
 
 /// Reads an existing passphrase.
 pub(crate) fn passphrase(file: Option<&Path>, what: &str) -> Result<Secret, Failure> {
+    passphrase_of_option(file, what, PASSPHRASE_OPTION)
+}
+
+/// As [`passphrase`], for a file that another option names.
+pub(crate) fn passphrase_of_option(
+    file: Option<&Path>,
+    what: &str,
+    option: &str,
+) -> Result<Secret, Failure> {
     match file {
         Some(file) => {
-            let bytes = read_secret(file)?;
+            let bytes = read_file(file, option)?;
             // The SDK takes any bytes as a passphrase.
             Ok(without_line_end(&as_saved(file, &bytes).unwrap_or(bytes)))
         }
-        None => from_terminal(&format!("Passphrase of {what}: "), "--passphrase-file"),
+        None => from_terminal(&format!("Passphrase of {what}: "), option),
     }
 }
 
 /// Reads a new passphrase, and returns it in NFC; on a terminal twice, because it is not shown.
 pub(crate) fn new_passphrase(file: Option<&Path>, what: &str) -> Result<Secret, Failure> {
     let secret = match file {
-        Some(file) => without_line_end(&decode(file, &read_secret(file)?)?),
+        Some(file) => without_line_end(&decode(file, &read_file(file, PASSPHRASE_OPTION)?)?),
         None => {
-            let first = from_terminal(&format!("New passphrase of {what}: "), "--passphrase-file")?;
-            let again = from_terminal("The same again: ", "--passphrase-file")?;
+            let first = from_terminal(&format!("New passphrase of {what}: "), PASSPHRASE_OPTION)?;
+            let again = from_terminal("The same again: ", PASSPHRASE_OPTION)?;
             if first.expose() != again.expose() {
                 return Err(Failure::usage("the two passphrases differ; nothing was done"));
             }
@@ -78,7 +105,7 @@ pub(crate) fn recovery_code(file: Option<&Path>) -> Result<RecoveryCode, Failure
 /// it uses up no attempt.
 pub(crate) fn text(file: Option<&Path>, prompt: &str, option: &str) -> Result<Code, Failure> {
     let code = Code(match file {
-        Some(file) => as_saved(file, &read_secret(file)?)?,
+        Some(file) => as_saved(file, &read_file(file, option)?)?,
         None => from_terminal(prompt, option)?,
     });
     if code.as_str().is_empty() {
@@ -115,8 +142,8 @@ fn without_line_end(text: &Secret) -> Secret {
     Secret::new(text.expose()[..end].to_vec())
 }
 
-/// `option` names the alternative for calls without a terminal.
-fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
+/// Asks without an echo. `option` names the alternative for calls without a terminal.
+pub(crate) fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
     let typed = rpassword::prompt_password(prompt).map(|text| Secret::new(text.into_bytes()));
     typed.map_err(|error| {
         Failure::usage(format!(

@@ -130,6 +130,7 @@ impl SourceArgs {
                 Source::Node(Nodes::with_login(node, tls_config(&ca, None)?, login::load(file)?))
             }
             (Some(node), None, Some((cert, key))) => {
+                crate::passphrase::check_path(&key, "--key")?;
                 Source::Node(Nodes::new(node, operator_tls(&OperatorFiles { ca, cert, key })?))
             }
             _ => {
@@ -220,7 +221,7 @@ async fn prove(command: ProveCommand) -> Result<String, Failure> {
             Ok(log.prove(leaf).await?.to_string())
         }
         ProveCommand::Action { id, profile } => {
-            let wallet = profile.open()?;
+            let wallet = profile.open_device().await?;
             let mut actions = wallet.history().await?;
             actions.retain(|action| action.id.starts_with(&id));
             let [action] = &actions[..] else {

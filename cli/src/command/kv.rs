@@ -7,8 +7,7 @@ mod write;
 use super::wallet::ProfileArgs;
 use crate::{failure::Failure, output::Output};
 use clap::Subcommand;
-use client::{Doubt, KeyValue, Protection, SecretFile};
-use std::path::{Path, PathBuf};
+use client::Doubt;
 
 const EXIT_MISSING: u8 = 5;
 const EXIT_MISMATCH: u8 = 6;
@@ -20,9 +19,6 @@ const EXIT_UNKNOWN: u8 = 7;
     after_help = "Further exit codes: 5 the name is missing, 6 the condition does not hold, 7 the write may have taken effect."
 )]
 pub(crate) struct KvArgs {
-    /// The secret file of `kv create`, in place of a profile.
-    #[arg(long, global = true, value_name = "FILE")]
-    secret_file: Option<PathBuf>,
     #[command(flatten)]
     profile: ProfileArgs,
     #[command(subcommand)]
@@ -56,20 +52,19 @@ enum KvCommand {
 }
 
 pub(crate) async fn run(args: KvArgs, output: &Output) -> Result<(), Failure> {
-    let command = run_command(args.command, args.secret_file.as_deref(), &args.profile, output);
+    let command = run_command(args.command, &args.profile, output);
     args.profile.run(Box::pin(command), output).await
 }
 
 async fn run_command(
     command: KvCommand,
-    file: Option<&Path>,
     profile: &ProfileArgs,
     output: &Output,
 ) -> Result<(), Failure> {
-    let store = open(file, profile);
+    let store = async { profile.open_device().await.map(|wallet| wallet.key_value()) };
     match command {
-        KvCommand::Create(args) => secret_file::create(file, profile, args, output).await,
-        KvCommand::Recover(args) => secret_file::recover(file, profile, args, output).await,
+        KvCommand::Create(args) => secret_file::create(profile, args, output).await,
+        KvCommand::Recover(args) => secret_file::recover(profile, args, output).await,
         KvCommand::Get { name } => read::get(&store.await?, &name, output).await,
         KvCommand::List(args) => read::list(&store.await?, &args, output).await,
         KvCommand::Watch(args) => read::watch(&store.await?, &args, output).await,
@@ -77,15 +72,6 @@ async fn run_command(
         KvCommand::Delete(args) => write::delete(&store.await?, args, output).await,
         KvCommand::Resolve { doubt } => write::resolve(&store.await?, &doubt, output).await,
     }
-}
-
-async fn open(path: Option<&Path>, profile: &ProfileArgs) -> Result<KeyValue, Failure> {
-    let Some(path) = path else { return Ok(profile.open()?.key_value()) };
-    let file =
-        SecretFile::read(path).map_err(|error| Failure::usage(error).context("--secret-file"))?;
-    let client = profile.connect_to(Some(&file.settings))?;
-    // `SecretFile::open` would also fetch the earlier heads, which only a service needs.
-    Ok(client.load(&file.state, &Protection::FileMode).await?.key_value())
 }
 
 fn missing(name: &str) -> Failure {

@@ -16,12 +16,13 @@ mod info;
 mod list;
 mod migration;
 mod new_code;
+pub(super) mod new_secret_file;
 mod pairing;
 mod present;
 mod progress;
 mod receive;
 mod records;
-mod recover;
+pub(super) mod recover;
 mod region;
 mod renew;
 mod restore;
@@ -133,7 +134,7 @@ enum WalletCommand {
     Heal(history::HealArgs),
     /// List the records and key grants that this device cannot decrypt, and who signed them.
     Unreadable(unreadable::UnreadableArgs),
-    /// Add this device to a wallet with the recovery code. No other device is revoked.
+    /// Add this device, or a new secret file, to a wallet with the recovery code. No other device is revoked.
     AddDevice(recover::AddDeviceArgs),
     /// Get a wallet back after a loss, with the recovery code or the recovery passphrase. The other devices are revoked.
     Recover(recover::RecoverArgs),
@@ -181,9 +182,11 @@ async fn run_command(
         WalletCommand::Set(args) => profile.change(edit::set, &args, output).await,
         WalletCommand::Policy(args) => profile.change(edit::policy, &args, output).await,
         WalletCommand::Scope(args) => edit::scope(&profile.open()?, &args, output).await,
-        WalletCommand::Reencrypt => devices::reencrypt(&profile.open()?, output).await,
+        WalletCommand::Reencrypt => devices::reencrypt(&profile.open_device().await?, output).await,
         WalletCommand::Join(args) => pairing::join(profile, args, output).await,
-        WalletCommand::Pair(args) => pairing::pair(&profile.open()?, &args, output).await,
+        WalletCommand::Pair(args) => {
+            pairing::pair(&profile.open_device().await?, &args, output).await
+        }
         WalletCommand::SetPassphrase(args) => set_passphrase::run(profile, &args, output).await,
         WalletCommand::NewCode(args) => new_code::run(profile, &args, output).await,
         WalletCommand::Compare(args) => history::compare(profile, &args, output).await,
@@ -196,13 +199,13 @@ async fn run_command(
         WalletCommand::Push { receipt } => {
             sync::push(&profile.open()?, receipt.as_deref(), output).await
         }
-        WalletCommand::History => history::list(&profile.open()?, output).await,
+        WalletCommand::History => history::list(&profile.open_device().await?, output).await,
         WalletCommand::Account(args) => account::run(profile, args, output).await,
         WalletCommand::Erase(args) => erase::run(&profile.open()?, &args, output).await,
         WalletCommand::Certificate(args) => erase::certificate(profile, &args, output).await,
         WalletCommand::Pull => sync::pull(&profile.open()?, output).await,
         WalletCommand::Watch(args) => sync::watch(profile, args, output).await,
-        WalletCommand::Devices => devices::list(&profile.open_to_read()?, output),
+        WalletCommand::Devices => devices::list(profile, output).await,
         WalletCommand::Revoke(args) => devices::revoke(profile, args, output).await,
         WalletCommand::AddDevice(args) => recover::add_device(profile, args, output).await,
         WalletCommand::Recover(args) => recover::run(profile, args, output).await,

@@ -73,6 +73,27 @@ fn a_wrong_call_ends_with_2_and_an_explanation() {
 }
 
 #[test]
+fn no_error_repeats_a_secret_that_stands_in_the_wrong_place() {
+    let calls = [
+        "kv hunter2",
+        "kv get db hunter2",
+        "kv get db --secret-file {hunter2}",
+        "kv create --secret-file {hunter2/}",
+        "wallet set licence hunter2",
+        "wallet recover hunter2",
+        "wallet recover --code-file hunter2",
+        "wallet recover --handle hunter2",
+        "wallet create --passphrase-file hunter2",
+        "wallet create --no-passphrase --registration-token-file hunter2",
+        "admin status --endpoints https://127.0.0.1:1 --ca /dev/null --cert /dev/null --key hunter2",
+    ];
+    for call in calls {
+        let run = holdfast(call.split(' ')).fails(2, &[]);
+        assert!(!run.err.contains("hunter2"), "holdfast {call}: {}", run.err);
+    }
+}
+
+#[test]
 fn with_json_a_failure_is_one_object_with_its_exit_code() {
     let run = holdfast(["--json", "wallet", "list", "--profile", "/nonexistent"]).fails(2, &[]);
     let failure: serde_json::Value = serde_json::from_str(&run.err).unwrap();

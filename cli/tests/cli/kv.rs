@@ -2,7 +2,9 @@
 
 use crate::{
     profile::Device,
-    program::{BackgroundCommand, Dev, Run, binary, holdfast},
+    program::{
+        BackgroundCommand, Dev, NO_TERMINAL, Run, binary, holdfast, holdfast_with, on_terminal,
+    },
 };
 use serde_json::json;
 use std::{
@@ -87,9 +89,100 @@ fn a_secret_file_works_as_kubernetes_mounts_it_until_a_recovery_replaces_it() {
 
     kv(&dev.path("no/directory"), &format!("recover {reach} --code-file {code}")).fails(2, &[]);
     kv(mounted, "put k 1").done();
-    kv(new, &format!("recover {reach} --code-file {code}")).done();
+    let recovered = kv(new, &format!("recover {reach} --code-file {code}")).done();
 
+    assert!(recovered.err.contains("the recovery revoked \"service\" ("), "{}", recovered.err);
     assert_eq!(kv(new, "get k").done().out, "1");
     kv(mounted, "get k").fails(1, &["revoked"]);
     kv(code, "get k").fails(2, &["no secret file"]);
+}
+
+#[test]
+fn a_put_stores_its_value_or_fails_without_repeating_it() {
+    let dev = Dev::start();
+    let (file, _) = &create(&dev);
+    kv(file, "put db old").done();
+
+    let values = ["-hunter2", "-Vunter2", "-xunter2", "--unter2", "two unter2", "-h", "--version"];
+    for value in values.into_iter().chain(["--json", "--json=unter2", "--if-version unter2", "-"]) {
+        let refused = kv(file, &format!("put db {value}")).fails(2, &[]);
+        assert!(!(refused.out + &refused.err).contains("unter2"), "{value}: {}", refused.err);
+    }
+    for input in ["", "\n"] {
+        let mut put = Command::new(binary());
+        put.args(["kv", "put", "db", "--secret-file", file]);
+        put.stdin(File::open(dev.file("input", input)).unwrap());
+        assert_eq!(put.output().unwrap().status.code(), Some(2));
+    }
+    assert_eq!(kv(file, "get db").done().out, "old");
+
+    for (arguments, stored) in [("-- -hunter2", "-hunter2"), ("", "")] {
+        kv(file, &format!("put db {arguments}")).done();
+        assert_eq!(kv(file, "get db").done().out, stored);
+    }
+    kv(file, "put --help").done().shows(&["Usage"]);
+}
+
+#[test]
+#[ignore = "make test-faults"]
+fn on_a_terminal_a_put_asks_for_one_line() {
+    let dev = Dev::start();
+    let (file, _) = &create(&dev);
+
+    let Some(put) = on_terminal(&format!("kv put db --secret-file '{file}'"), "new\n") else {
+        return testkit::skip(NO_TERMINAL);
+    };
+
+    put.done().shows(&["Value: "]);
+    assert_eq!(kv(file, "get db").done().out, "new");
+}
+
+#[test]
+fn a_leaked_file_is_replaced_by_its_name_while_another_service_goes_on() {
+    let dev = Dev::start();
+    let ((leaked, code), reach) = (&create(&dev), dev.reach().join(" "));
+    let [billing, new] = &["billing.json", "new.json"].map(|name| dev.path(name));
+    let run =
+        |file: &str, args: &str| holdfast_with(&[("HOLDFAST_SECRET_FILE", file)], args.split(' '));
+    run(billing, &format!("wallet add-device --name billing --code-file {code} {reach}")).done();
+    run(new, &format!("wallet add-device --name shop --code-file {code} {reach}")).done();
+    kv(leaked, "put db 1").done();
+
+    run(new, "wallet revoke service --reencrypt").done().shows(&["\"service\" is revoked"]);
+
+    kv(leaked, "get db").fails(1, &["revoked"]);
+    run(billing, "kv put db 2").done();
+    assert_eq!(run(new, "kv get db").done().out, "2");
+    let listed = run(billing, "wallet devices --json").done().json();
+    let named = listed["devices"].as_array().unwrap().iter().filter(|it| it["kind"] == "device");
+    let states: Vec<_> = named.map(|device| json!([device["name"], device["active"]])).collect();
+    assert_eq!(json!(states), json!([["service", false], ["billing", true], ["shop", true]]));
+    run(billing, "wallet history").done().shows(&["shop: "]);
+}
+
+#[test]
+fn a_secret_file_pairs_another_one_without_the_recovery_code() {
+    let dev = Dev::start();
+    let ((file, _), new, reach) = (&create(&dev), &dev.path("new.json"), dev.reach());
+    kv(file, "put k 1").done();
+
+    let join = ["--json", "wallet", "join", "--name", "billing", "--secret-file", new];
+    let mut join =
+        BackgroundCommand::start(&[&join[..], &reach.each_ref().map(String::as_str)].concat());
+    let code = &dev.file("invitation", join.next()["code"].as_str().unwrap());
+    holdfast(["wallet", "pair", "--yes", "--secret-file", file, "--code-file", code]).done();
+    join.ends(0, &[]);
+
+    assert_eq!(kv(new, "get k").done().out, "1");
+    holdfast(["wallet", "devices", "--secret-file", file]).done().shows(&["billing"]);
+}
+
+#[test]
+fn a_secret_file_never_takes_the_place_of_a_profile_unnoticed() {
+    let variables = [("HOLDFAST_SECRET_FILE", "secret.json"), ("HOLDFAST_PROFILE", "/nonexistent")];
+
+    holdfast_with(&variables[..1], ["wallet", "delete", "k"]).fails(2, &["needs a profile"]);
+    holdfast_with(&variables, ["kv", "get", "k"]).fails(2, &["both set"]);
+    holdfast_with(&variables, ["kv", "get", "k", "--profile", "/other"])
+        .fails(2, &["no wallet in /other"]);
 }

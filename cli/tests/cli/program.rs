@@ -83,7 +83,7 @@ pub(crate) fn holdfast_with<Arg: AsRef<OsStr>>(
     args: impl IntoIterator<Item = Arg>,
 ) -> Run {
     let mut command = Command::new(binary());
-    for name in ["PROFILE", "ENDPOINTS", "CA", "CERT", "KEY"] {
+    for name in ["PROFILE", "SECRET_FILE", "ENDPOINTS", "CA", "CERT", "KEY"] {
         command.env_remove(format!("HOLDFAST_{name}"));
     }
     command.args(args).stdin(Stdio::null()).envs(environment.iter().copied()).env("COLUMNS", "100");

@@ -39,7 +39,7 @@ impl FromStr for NodePlan {
         let parts: Vec<&str> = text.split(',').map(str::trim).collect();
         let &[name, dc, host] = parts.as_slice() else {
             let example = "write NAME,DC,HOST, for example a,north,10.0.0.1";
-            return Err(PlanError(format!("{text:?} is not a node; {example}")));
+            return Err(PlanError(format!("this is not a node; {example}")));
         };
         NodePlan::new(name, dc, host)
     }

@@ -1,6 +1,6 @@
 //! Arguments and environment variables that name a cluster and its operator.
 
-use crate::{failure::Failure, login};
+use crate::{failure::Failure, login, passphrase};
 use ops::cluster::{
     Description,
     admin::{OperatorFiles, operator_tls, tls_config},
@@ -69,11 +69,13 @@ impl OperatorArgs {
     pub(super) fn files(&self) -> Result<OperatorFiles, Failure> {
         Ok(match &self.dev {
             Some(dir) => Description::load(dir)?.operator(),
-            None => OperatorFiles {
-                ca: self.ca()?,
-                cert: file(&self.cert, "--cert", "HOLDFAST_CERT")?,
-                key: file(&self.key, "--key", "HOLDFAST_KEY")?,
-            },
+            None => {
+                let ca = self.ca()?;
+                let cert = file(&self.cert, "--cert", "HOLDFAST_CERT")?;
+                let key = file(&self.key, "--key", "HOLDFAST_KEY")?;
+                passphrase::check_path(&key, "--key")?;
+                OperatorFiles { ca, cert, key }
+            }
         })
     }
 

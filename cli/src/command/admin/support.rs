@@ -2,12 +2,7 @@
 
 use super::connection::{Connection, OperatorArgs};
 use crate::{failure::Failure, login::LoginArgs, output::Output};
-use node::{
-    config::Config,
-    error::with_causes,
-    files::{decode, read_secret},
-    machine::Machine,
-};
+use node::{config::Config, error::with_causes, files::decode, machine::Machine};
 use ops::{
     cluster::{admin::tls_config, files::write_secret, nodes::Nodes},
     doctor::{self, Finding},
@@ -81,7 +76,7 @@ async fn check_provider(args: &DoctorArgs, output: &Output) -> Result<Vec<Findin
     let provider = Nodes::new(endpoints.clone(), tls.clone()).provider().await?;
     let mut findings = doctor::of_provider(&provider);
     if let Some(file) = &args.token_file {
-        let token = decode(file, &read_secret(file)?)?;
+        let token = decode(file, &crate::passphrase::read_file(file, "--token-file")?)?;
         let token = str::from_utf8(token.expose()).unwrap_or_default().trim();
         findings.extend(doctor::of_token(&provider, token, args.how.mfa));
         return Ok(findings);
@@ -126,6 +121,7 @@ pub(super) async fn webhook(
     nodes: &Nodes,
     output: &Output,
 ) -> Result<(), Failure> {
+    crate::passphrase::check_path(&args.token_file, "--token-file")?;
     let webhook = Webhook::load(&args.template, &args.token_file)?;
     let bound = TcpListener::bind(args.listen).await;
     let context = format!("cannot listen on {}", args.listen);

@@ -1,11 +1,12 @@
 //! `cluster key split` and `cluster key advance`.
 
-use crate::{failure::Failure, output::Output, passphrase::passphrase};
-use clap::{Subcommand, value_parser};
-use node::{
-    epoch_key::{self, Opening},
-    files::read_secret,
+use crate::{
+    failure::Failure,
+    output::Output,
+    passphrase::{passphrase, read_file},
 };
+use clap::{Subcommand, value_parser};
+use node::epoch_key::{self, Opening};
 use ops::cluster::files::{make_dir, write_secret};
 use serde_json::json;
 use std::path::PathBuf;
@@ -53,9 +54,10 @@ impl KeyArgs {
         Ok(match &self.passphrase_file {
             Some(file) => Opening::Passphrase(passphrase(Some(file), "the epoch key")?),
             None if self.share_files.is_empty() => Opening::Plain,
-            None => Opening::Shares(
-                self.share_files.iter().map(|file| read_secret(file)).collect::<Result<_, _>>()?,
-            ),
+            None => {
+                let shares = self.share_files.iter().map(|file| read_file(file, "--share-file"));
+                Opening::Shares(shares.collect::<Result<_, _>>()?)
+            }
         })
     }
 }

@@ -1,17 +1,18 @@
 //! `kv put`, `kv delete` and `kv resolve`.
 
 use super::{EXIT_MISMATCH, EXIT_UNKNOWN, missing};
-use crate::{command::wallet::files, failure::Failure, output::Output};
+use crate::{command::wallet::files, failure::Failure, output::Output, passphrase};
 use clap::builder::NonEmptyStringValueParser;
 use client::{ClientError, Doubt, KeyValue, TransactionError, Version, WriteError};
 use serde_json::json;
+use std::io::{self, IsTerminal};
 
 /// Arguments of `holdfast kv put`.
 #[derive(Debug, clap::Args)]
 pub(super) struct PutArgs {
     /// The entry's name.
     name: String,
-    /// The value, or - for standard input. Other users of this machine can see arguments.
+    /// The value, or - for standard input, which must not be empty. Other users of this machine can see arguments.
     #[arg(default_value = "-", allow_negative_numbers = true)]
     value: String,
     /// Only if the entry has this version.
@@ -38,7 +39,7 @@ pub(super) struct DeleteArgs {
 
 pub(super) async fn put(store: &KeyValue, args: PutArgs, output: &Output) -> Result<(), Failure> {
     let PutArgs { name, value, if_version, if_missing } = args;
-    let value = if value == "-" { files::read("-".as_ref())? } else { value.into_bytes() };
+    let value = if value == "-" { read_value()? } else { value.into_bytes() };
     let version = match if_missing || if_version.is_some() {
         true => store.put_if(&name, value, if_version).await,
         false => store.put(&name, value).await,
@@ -46,6 +47,21 @@ pub(super) async fn put(store: &KeyValue, args: PutArgs, output: &Output) -> Res
     let version = version.map_err(explain)?.to_string();
     output.result(&version, &json!({ "name": name, "version": version }));
     Ok(())
+}
+
+/// Reads the value from standard input. A terminal does not show it.
+fn read_value() -> Result<Vec<u8>, Failure> {
+    let value = match io::stdin().is_terminal() {
+        true => passphrase::from_terminal("Value: ", "`< FILE`")?.expose().to_vec(),
+        false => files::read("-".as_ref())?,
+    };
+    // A command that has failed writes nothing, and `echo` of an unset variable writes a line end.
+    if matches!(value[..], [] | [b'\n'] | [b'\r', b'\n']) {
+        return Err(Failure::usage(
+            "the input is empty, so nothing was stored; to store an empty value, give \"\" as the argument",
+        ));
+    }
+    Ok(value)
 }
 
 pub(super) async fn delete(

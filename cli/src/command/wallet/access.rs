@@ -1,13 +1,15 @@
-//! Opens the wallet profile and selects its cluster.
+//! Opens the wallet of a profile or a secret file, and selects its cluster.
 
+use super::new_secret_file::NewSecretFile;
 use super::progress::ProgressLine;
 use super::region::{self, Label, RegionArgs};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{
-    Class, Client, ClientError, Deadlines, ProfileError, Protection, Region, Secret, Settings,
-    SharedWallet, Snapshot, Storage, WalletId,
+    Class, Client, ClientError, Deadlines, ProfileError, Protection, Region, Secret, SecretFile,
+    Settings, SharedWallet, Snapshot, Storage, WalletId,
 };
 use std::{
+    env,
     path::{Path, PathBuf},
     sync::OnceLock,
     time::Duration,
@@ -26,6 +28,10 @@ pub(crate) struct ProfileArgs {
         hide_env_values = true
     )]
     profile: Option<PathBuf>,
+    /// A service's secret file in place of a profile, for `kv`, `history`, and the commands that add and revoke devices
+    /// [env: HOLDFAST_SECRET_FILE].
+    #[arg(long, global = true, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     /// Public endpoints of the cluster. The profile stores them after a successful request.
     #[arg(long, global = true, value_name = "URL", value_delimiter = ',')]
     endpoints: Vec<String>,
@@ -55,13 +61,41 @@ pub(crate) struct ProtectionArgs {
     no_passphrase: bool,
 }
 
+/// A device that a command adds to a wallet.
+pub(super) struct NewDevice {
+    pub(super) storage: Storage,
+    pub(super) protection: Protection,
+    /// A device in memory lives on in this file.
+    pub(super) file: Option<NewSecretFile>,
+}
+
 impl ProfileArgs {
+    /// The secret file, if the command is to use one. An option takes precedence over a variable.
+    pub(crate) fn secret_file(&self) -> Result<Option<PathBuf>, Failure> {
+        let variable = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+        let of_variable = variable("HOLDFAST_SECRET_FILE");
+        if self.secret_file.is_some() || self.profile.is_none() {
+            return Ok(self.secret_file.clone().or(of_variable));
+        }
+        if of_variable.is_some() && self.profile == variable("HOLDFAST_PROFILE") {
+            let hint = "HOLDFAST_PROFILE and HOLDFAST_SECRET_FILE are both set; unset one of them";
+            return Err(Failure::usage(hint));
+        }
+        Ok(None)
+    }
+
     /// The profile's directory: the given one, or `.holdfast` in the home directory.
     pub(super) fn dir(&self) -> Result<PathBuf, Failure> {
+        // Without a profile, local changes would end with the command.
+        if self.secret_file()?.is_some() {
+            return Err(Failure::usage(
+                "this command needs a profile in place of the secret file; name it with --profile DIR, or use `holdfast kv`",
+            ));
+        }
         if let Some(dir) = &self.profile {
             return Ok(dir.clone());
         }
-        let home = std::env::home_dir().filter(|home| !home.as_os_str().is_empty());
+        let home = env::home_dir().filter(|home| !home.as_os_str().is_empty());
         let hint = "no home directory is known; name the wallet's directory with --profile DIR";
         Ok(home.ok_or_else(|| Failure::usage(hint))?.join(".holdfast"))
     }
@@ -71,8 +105,18 @@ impl ProfileArgs {
         Ok(Storage::Directory(self.dir()?))
     }
 
-    /// Opens the wallet for changes, with the given endpoints and CA, if any.
-    pub(crate) fn open(&self) -> Result<SharedWallet, Failure> {
+    /// Opens the secret file or the profile, for a command that leaves no local changes.
+    pub(crate) async fn open_device(&self) -> Result<SharedWallet, Failure> {
+        let Some(path) = self.secret_file()? else { return self.open() };
+        let file = SecretFile::read(path)
+            .map_err(|error| Failure::usage(error).context("--secret-file"))?;
+        let client = self.connect_to(Some(&file.settings))?;
+        // `SecretFile::open` would also fetch the earlier heads, which only a service needs.
+        Ok(client.load(&file.state, &Protection::FileMode).await?)
+    }
+
+    /// Opens the profile for changes, with the given endpoints and CA, if any.
+    pub(super) fn open(&self) -> Result<SharedWallet, Failure> {
         let wallet = self.unlock(SharedWallet::open)?;
         if !self.endpoints.is_empty() || self.ca.is_some() {
             let settings = self.settings(Some(&wallet.settings()?))?;
@@ -90,7 +134,7 @@ impl ProfileArgs {
     }
 
     /// The given endpoints and CA replace the `known` ones.
-    pub(crate) fn connect_to(&self, known: Option<&Settings>) -> Result<Client, Failure> {
+    fn connect_to(&self, known: Option<&Settings>) -> Result<Client, Failure> {
         let client = Client::builder()
             .settings(&self.settings(known)?)
             .deadlines(self.deadlines())
@@ -200,6 +244,16 @@ impl ProfileArgs {
             (None, None) => String::new(),
         };
         Ok(Settings { endpoints, ca_pem })
+    }
+
+    /// Decides where a further device of a wallet is stored.
+    pub(super) fn new_device(&self, args: &ProtectionArgs) -> Result<NewDevice, Failure> {
+        let Some(path) = self.secret_file()? else {
+            let protection = self.protection(args)?;
+            return Ok(NewDevice { storage: self.location()?, protection, file: None });
+        };
+        let file = Some(NewSecretFile::new(path)?);
+        Ok(NewDevice { storage: Storage::Memory, protection: Protection::FileMode, file })
     }
 
     /// Returns how to protect the keys of a new device.

@@ -120,18 +120,23 @@ async fn revoke(
     let active = bound.map_or_else(Vec::new, |bound| bound.devices);
     let chosen = resolve(&active, devices)?;
     account.revoke(wallet, &chosen).await?;
-    let changed = revokes_any(&active, &chosen);
+    let devices: Vec<String> = locked_out(&active, &chosen).map(MemberId::to_string).collect();
+    let changed = !devices.is_empty();
     let text = match changed {
-        true => "the devices are revoked",
-        false => "nothing changed: none of the devices was active",
+        true => format!("the devices are revoked: {}", devices.join(", ")),
+        false => "nothing changed: none of the devices was active".to_owned(),
     };
-    output.result(text, &json!({ "revoked": wallet.to_string(), "changed": changed }));
+    let result = json!({ "revoked": wallet.to_string(), "changed": changed, "devices": devices });
+    output.result(text, &result);
     Ok(())
 }
 
-/// An empty choice means all devices.
-fn revokes_any(active: &[MemberId], chosen: &[MemberId]) -> bool {
-    active.iter().any(|id| chosen.is_empty() || chosen.contains(id))
+/// The active devices that a revocation meets. An empty choice means all devices.
+fn locked_out<'a>(
+    active: &'a [MemberId],
+    chosen: &[MemberId],
+) -> impl Iterator<Item = &'a MemberId> {
+    active.iter().filter(move |id| chosen.is_empty() || chosen.contains(id))
 }
 
 /// Completes the beginnings of ids with the wallet's active devices. The cluster checks whole ids.
@@ -158,7 +163,9 @@ mod tests {
     fn a_revocation_changes_something_only_if_it_meets_an_active_device() {
         let [active, former] = [1, 2].map(|byte| MemberId::from_bytes([byte; MemberId::LEN]));
 
-        assert!(revokes_any(&[active], &[]) && revokes_any(&[active], &[former, active]));
-        assert!(!revokes_any(&[], &[]) && !revokes_any(&[active], &[former]));
+        let names_active = |chosen: &[MemberId]| locked_out(&[active], chosen).eq([&active]);
+
+        assert!(names_active(&[]) && names_active(&[former, active]));
+        assert_eq!(locked_out(&[], &[]).chain(locked_out(&[active], &[former])).next(), None);
     }
 }

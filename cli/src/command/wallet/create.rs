@@ -1,11 +1,11 @@
 //! `wallet create`: creates a wallet and shows its codes.
 
 use super::{ProfileArgs, access::ProtectionArgs, region::Label};
-use crate::{failure::Failure, output::Output};
+use crate::{failure::Failure, output::Output, passphrase};
 use client::{
     ClientError, Codes, CreateOptions, NewWallet, ProfileError, RecoveryCode, Refusal, Usage,
 };
-use node::files::{decode, read_secret};
+use node::files::decode;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -148,7 +148,7 @@ pub(crate) fn recovery_code(new: &NewWallet) -> Result<RecoveryCode, Failure> {
 /// Reads the registration token; an empty one without a file.
 pub(crate) fn registration_token(file: Option<PathBuf>) -> Result<String, Failure> {
     let Some(file) = file else { return Ok(String::new()) };
-    let secret = decode(&file, &read_secret(&file)?)?;
+    let secret = decode(&file, &passphrase::read_file(&file, "--registration-token-file")?)?;
     let text = str::from_utf8(secret.expose()).unwrap_or_default();
     let token = text.lines().map(str::trim).find(|line| !line.is_empty());
     let token = token.ok_or_else(|| Failure::usage(format!("{} is empty", file.display())))?;

@@ -31,7 +31,17 @@ pub(super) struct RevokeArgs {
     attester: super::attester::AttesterArgs,
 }
 
-pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
+pub(super) async fn list(profile: &ProfileArgs, output: &Output) -> Result<(), Failure> {
+    if profile.secret_file()?.is_some() {
+        return profile.open_device().await?.inspect(|wallet| show(wallet, output));
+    }
+    show(&profile.open_to_read()?, output)?;
+    output
+        .progress("the cluster was not asked: these are the members as this device last saw them");
+    Ok(())
+}
+
+fn show(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
     let devices = wallet.devices()?;
     let aside = Aside::all(wallet)?;
     let from = |device: &Device| {
@@ -52,7 +62,6 @@ pub(super) fn list(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
         output.line(as_text(device));
         from(device).for_each(|value| output.line(format!("    {value}")));
     }
-    output.note("the cluster was not asked: these are the members as this device last saw them");
     Ok(())
 }
 
@@ -77,7 +86,7 @@ pub(super) async fn revoke(
         );
         return Ok(());
     }
-    let wallet = profile.open()?;
+    let wallet = profile.open_device().await?;
     let (id, changed) = find_and_revoke(&wallet, &args.device, output).await?;
     let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());

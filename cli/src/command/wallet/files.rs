@@ -32,6 +32,14 @@ pub(crate) fn read(file: &Path) -> Result<Vec<u8>, Failure> {
     bytes.with_context(|| format!("{} cannot be read", shown(file))).map_err(Failure::usage)
 }
 
+/// As [`read`], for the argument `FILE`, in whose place a user may have typed the content.
+pub(super) fn read_content(file: &Path) -> Result<Vec<u8>, Failure> {
+    if file != Path::new("-") {
+        crate::passphrase::check_path(file, "FILE")?;
+    }
+    read(file)
+}
+
 /// Returns an argument, or the text on standard input for `-`.
 pub(super) fn argument_or_input(argument: &str) -> Result<String, Failure> {
     let bytes = if argument == "-" { read(Path::new("-"))? } else { argument.into() };

@@ -1,6 +1,11 @@
 //! `wallet join` and `wallet pair`: one device adds another.
 
-use super::{ProfileArgs, access::ProtectionArgs, edit::parse_scope, records::count};
+use super::{
+    ProfileArgs,
+    access::{NewDevice, ProtectionArgs},
+    edit::parse_scope,
+    records::count,
+};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{AccessError, JoinOptions, Scope, SharedWallet};
 use qrcode::{QrCode, render::unicode::Dense1x2};
@@ -48,14 +53,14 @@ pub(super) async fn join(
     output: &Output,
 ) -> Result<(), Failure> {
     let cluster = profile.connect()?;
-    let protection = profile.protection(&args.protection)?;
+    let NewDevice { storage, protection, file } = profile.new_device(&args.protection)?;
     let options = JoinOptions {
         device_name: args.name,
         protection,
         scope: args.scope,
         by_digits: args.no_camera,
     };
-    let mut joining = cluster.join(profile.location()?, options)?;
+    let mut joining = cluster.join(storage, options)?;
     let code = joining.invitation();
     let fingerprint = joining.fingerprint();
     if !args.no_camera && !output.is_json() {
@@ -87,13 +92,20 @@ pub(super) async fn join(
         output.text("waiting for your confirmation on the other device");
         Ok(output.waiting("the other device, for two minutes at most", joining.open()).await?)
     };
-    let hint = "if the other device has added this one, `pull` here finishes the pairing";
+    let hint = match file {
+        Some(_) => "if the other device has added this one, revoke it there",
+        None => "if the other device has added this one, `pull` here finishes the pairing",
+    };
     let wallet = interruptible(joined, cancellation, hint, output).await?;
+    if let Some(file) = &file {
+        file.write(&wallet)?;
+    }
     let records = count(&wallet)?;
     output.result(
         format!("this device has joined, with {records} records; both devices see the same wallet"),
         &json!({ "wallet": wallet.id().to_string(), "device": wallet.device().to_string(), "records": records }),
     );
+    file.inspect(|file| file.announce(output));
     Ok(())
 }
 

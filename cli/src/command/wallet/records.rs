@@ -2,7 +2,7 @@
 
 use super::{
     ProfileArgs,
-    files::{read, write_private},
+    files::{read_content, write_private},
     list::{names_text, quote_invisible, waiting_text},
 };
 use crate::{failure::Failure, output::Output};
@@ -75,7 +75,7 @@ pub(super) async fn put(
 ) -> Result<(), Failure> {
     refile(wallet, output).await?;
     // First, because other processes may change the record while this one waits for its input.
-    let body = read(&args.file)?;
+    let body = read_content(&args.file)?;
     let present = wallet.get(&args.name);
     let name = present.as_ref().map_or(&args.name, |present| &present.name).clone();
     let mut record = Record::new(Format::Opaque.kind(), &name, body);

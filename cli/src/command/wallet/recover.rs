@@ -3,7 +3,10 @@
 
 use super::devices::{self, KeepArg, described};
 use super::new_code::{self, OwnerSecret};
-use super::{ProfileArgs, access::ProtectionArgs};
+use super::{
+    ProfileArgs,
+    access::{NewDevice, ProtectionArgs},
+};
 use crate::{failure::Failure, output::Output, passphrase};
 use client::{AccessError, Device, Keep, RecoverOptions, Recovery, RecoveryReport, SharedWallet};
 use serde_json::json;
@@ -115,18 +118,20 @@ pub(super) async fn add_device(
 ) -> Result<(), Failure> {
     let hint = region_hint(profile)?;
     let code = passphrase::recovery_code(args.code_file.as_deref())?;
-    let options = RecoverOptions {
-        device_name: args.name,
-        protection: profile.protection(&args.protection)?,
-        keep: Keep::All,
-        wallet: args.wallet,
-    };
-    let recovery = profile.connect()?.recovery(profile.location()?, &code);
+    let NewDevice { storage, protection, file } = profile.new_device(&args.protection)?;
+    let options =
+        RecoverOptions { device_name: args.name, protection, keep: Keep::All, wallet: args.wallet };
+    let recovery = profile.connect()?.recovery(storage, &code);
     let recovery = args.limits.apply_to(recovery)?;
     let (wallet, report) =
         recovery.open(options).await.map_err(|error| hint(args.limits.explain(error)))?;
+    if let Some(file) = &file {
+        file.write(&wallet)?;
+    }
     warn_if_restored(&wallet, output);
-    show(&wallet, &report, &args.limits, |_| true, output)
+    show(&wallet, &report, &args.limits, |_| true, output)?;
+    file.inspect(|file| file.announce(output));
+    Ok(())
 }
 
 pub(super) async fn run(
@@ -244,7 +249,8 @@ fn warn_if_restored(wallet: &SharedWallet, output: &Output) {
     }
 }
 
-fn revoked_devices(report: &RecoveryReport) -> Vec<String> {
+/// Names and ids of the devices that a recovery revokes.
+pub(crate) fn revoked_devices(report: &RecoveryReport) -> Vec<String> {
     described(report.devices.iter().filter(|device| report.revoked.contains(&device.id)))
 }
 

@@ -1,0 +1,48 @@
+//! Writes the secret file of a new device. The file appears last, so one that exists opens its wallet.
+
+use crate::{failure::Failure, output::Output};
+use atomic_file::{Access, Draft};
+use client::{SecretFile, SharedWallet};
+use node::error::FileError;
+use std::path::{Path, PathBuf};
+
+/// More than a secret file with a few certificates needs.
+const TRIAL_BYTES: usize = 4096;
+
+/// A path at which a secret file can be written.
+pub(crate) struct NewSecretFile(PathBuf);
+
+impl NewSecretFile {
+    /// Tries the file before the cluster changes.
+    pub(crate) fn new(path: PathBuf) -> Result<Self, Failure> {
+        if path.symlink_metadata().is_ok() {
+            return Err(FileError::new(&path, "is there already; name another file").into());
+        }
+        let file = Self(path);
+        match file.draft(&[0; TRIAL_BYTES]) {
+            Ok(_trial) => Ok(file),
+            // The path may be the content of another secret file, so this error does not repeat it.
+            Err(error) => {
+                Err(Failure::usage(format!("--secret-file: the file cannot be written: {error}")))
+            }
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    pub(crate) fn write(&self, wallet: &SharedWallet) -> Result<(), Failure> {
+        let text = SecretFile::new(wallet.settings()?, &wallet.save()?).encode();
+        let written = self.draft(text.expose()).and_then(Draft::commit_new);
+        Ok(written.map_err(|error| FileError::new(&self.0, error))?)
+    }
+
+    pub(crate) fn announce(&self, output: &Output) {
+        output.text(format!("{} opens it; keep that file secret", self.0.display()));
+    }
+
+    fn draft(&self, bytes: &[u8]) -> std::io::Result<Draft> {
+        Draft::with_random_name(&self.0, Access::Private)?.write(bytes)
+    }
+}
