@@ -68,11 +68,12 @@ mod platform {
         }
     }
 
-    /// Runs `work` on a thread that may block. Returns `None` if it panics.
+    /// Runs `work` on a thread that may block, in the span of its caller. Returns `None` if it panics.
     pub(crate) async fn run_blocking<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        tokio::task::spawn_blocking(work).await.ok()
+        let span = tracing::Span::current();
+        tokio::task::spawn_blocking(move || span.in_scope(work)).await.ok()
     }
 }
 

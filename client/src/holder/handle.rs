@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use credentials::status::Check;
 use tokio::sync::oneshot;
+use tracing::Instrument;
 
 use crate::openid::{Agent, Attester, HolderError, Http, check_link};
 use crate::wallet::CredentialStore;
@@ -149,6 +150,6 @@ pub(super) async fn detached<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     let (sender, receiver) = oneshot::channel();
-    runtime::spawn(async move { drop(sender.send(work.await)) });
+    runtime::spawn(async move { drop(sender.send(work.await)) }.in_current_span());
     receiver.await.unwrap_or_else(|_| Err(HolderError::Usage("the runtime has stopped".into())))
 }

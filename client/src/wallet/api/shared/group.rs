@@ -186,7 +186,8 @@ impl Writer {
             last_run = Some(Instant::now());
             ready(apply(&mut group, &tx))
         });
-        let (outcome, effort) = Effort::of(deadline.scope(transaction)).instrument(span).await;
+        let (outcome, effort) =
+            Effort::of(deadline.scope(transaction)).instrument(span.clone()).await;
         group.iter_mut().for_each(|write| write.effort.retries += effort.retries);
         match outcome {
             Ok(()) => {
@@ -211,7 +212,9 @@ impl Writer {
                     write.answer(Err(TransactionError::Failed(error.duplicate())));
                 }
             }
-            Err(TransactionError::Unknown(doubt)) => self.settle(group, doubt).await,
+            Err(TransactionError::Unknown(doubt)) => {
+                self.settle(group, doubt).instrument(span).await
+            }
         }
         None
     }
