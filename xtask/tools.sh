@@ -137,6 +137,7 @@ case "${1:?a kind of tools; see the top of this file}" in
         once "$tools/postgres" unpack_postgres
         once "$tools/conda" install_servers
         once "$interop" install_clients
+        once "$tools/wsgi" from_pypi 'django==5.2.*' 'flask==3.1.*' 'gevent==26.*' 'gunicorn==27.*' packaging
         ;;
     deploy)
         from_apt buildah:buildah runc:runc catatonit:catatonit iptables:iptables ip:iproute2 pgrep:procps curl:curl \

@@ -19,13 +19,19 @@ LOCKING = {"renew_code", "set_passphrase"}
 # Classes to iterate over, with their items.
 STREAMS = {"Watch": "Event", "KeyValueWatch": "KeyValueEvent", "Updates": "Update"}
 PATHS = {"directory", "path"}
+# Asynchronous calls that a child of `fork` repeats to get their object. It also repeats the offline calls.
+OPENING = {"load", "load_for", "load_key_value", "open_existing", "open_key_value", "open_profile", "outside"}
+# Classes whose offline constructors begin something new.
+UNREPEATABLE = {"Joining", "Wallet"}
+# Functions that only the package itself calls.
+INTERNAL = {"current_caller", "forward_warnings", "replace_caller", "spawn_job", "stop_runtime"}
 HEADER = f"""
 from __future__ import annotations
 
 import os
 import typing
 
-from . import _calls, _native, _objects
+from . import _callbacks, _calls, _native, _objects
 from ._interfaces import {", ".join(INTERFACES)}
 
 _T = typing.TypeVar("_T")
@@ -37,7 +43,7 @@ TRANSACTIONS = {
 }
 TRANSACT = """def {name}(self, body: typing.Callable[[Transaction], _T]) -> _T:
     {doc!r}
-    return _objects.transact(_objects.handle(self).{name}, Transaction, body)
+    return _objects.transact(self, {name!r}, Transaction, body)
 """
 TRANSACT_ASYNC = """@typing.overload
 async def {name}(self, body: typing.Callable[[Transaction], typing.Awaitable[_T]]) -> _T: ...
@@ -45,7 +51,7 @@ async def {name}(self, body: typing.Callable[[Transaction], typing.Awaitable[_T]
 async def {name}(self, body: typing.Callable[[Transaction], _T]) -> _T: ...
 async def {name}(self, body: typing.Callable[[Transaction], typing.Any]) -> typing.Any:
     {doc!r}
-    return await _objects.transact_async(_objects.handle(self).{name}, Transaction, body)
+    return await _objects.transact_async(self, {name!r}, Transaction, body)
 """
 
 
@@ -92,38 +98,55 @@ def parameters(function: Function) -> list[str]:
     return listed[::-1]
 
 
+def invocation(function: Function, owner: str, is_aio: bool) -> str:
+    """The expression that describes a call, with the program's callbacks in their adapters."""
+    if function.name == "open_key_value":
+        return "_objects.opening_of(path, deadlines)"
+    prompt = "_callbacks.Prompt(_call, {0}, self)" if function.name in LOCKING else "_callbacks.Prompt(_call, {0})"
+    service = f"_callbacks.Service({{0}}, is_aio={is_aio})"
+    forms = dict.fromkeys(["CodeDisplay", "Confirmation"], prompt)
+    forms |= dict.fromkeys(["DeviceKeys", "Store", "UserStore"], service)
+    forms["typing.Optional[Attester]"] = "None if {0} is None else " + service
+
+    arguments = ""
+    for argument in filter(lambda argument: argument.annotation, function.args.args):
+        form = "os.fspath({0})" if argument.arg in PATHS else forms.get(type_of(argument.annotation), "{0}")
+        arguments += form.format(argument.arg) + ", "
+    if function.name == "__init__":
+        return f"_objects.Invocation(_native, {owner!r}, ({arguments}))"
+    receiver = f"_native.{owner}" if function.decorator_list else "self" if owner else "_native"
+    return f"_objects.Invocation({receiver}, {function.name!r}, ({arguments}))"
+
+
 def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> str:
     """A function that passes its arguments to the library, and waits in the way of its module."""
     name, result = function.name, type_of(function.returns)
     if owner == "SharedWallet" and name in TRANSACTIONS:
         return (TRANSACT_ASYNC if is_aio else TRANSACT).format(name=name, doc=TRANSACTIONS[name])
     is_constructor, is_async = bool(function.decorator_list), isinstance(function, ast.AsyncFunctionDef)
-    if name == "__init__":
-        arguments = [f"_native.{owner}"]
-    elif is_constructor:
-        arguments = [f"_native.{owner}.{name}"]
+
+    if not is_aio:
+        lines = ["_call = _calls.Blocking()"]
+        call = f"_objects.{'run_released' if owner == 'Wallet' else 'run'}(_call, _invocation)"
+    elif is_async:
+        lines, call = ["_call = _calls.Async()"], "await _objects.run_async(_call, _invocation)"
     else:
-        arguments = [f"_objects.handle(self).{name}" if owner else f"_native.{name}"]
-    for argument in filter(lambda argument: argument.annotation, function.args.args):
-        forms = dict.fromkeys(objects, "_objects.handle({})")
-        forms |= dict.fromkeys(["CodeDisplay", "Confirmation"], "_calls.Prompt(_call, {}" + ", self" * (name in LOCKING) + ")")
-        forms |= dict.fromkeys(["DeviceKeys", "Store", "UserStore"], f"_calls.Service({{}}, is_aio={is_aio})")
-        forms["typing.Optional[Attester]"] = f"None if {{0}} is None else _calls.Service({{0}}, is_aio={is_aio})"
-        forms["str"] = "os.fspath({})" if argument.arg in PATHS else "{}"
-        arguments.append(forms.get(type_of(argument.annotation), "{}").format(argument.arg))
-    if is_aio:
-        call = "await (_call := _calls.Async()).run" if is_async else "_calls.direct"
-    else:
-        call = "(_call := _calls.Blocking())." + ("run" if is_async else "interruptibly" if owner == "Wallet" else "read")
-    call += f"({', '.join(arguments)})"
+        lines, call = [], "_objects.run_offline(_invocation)"
+    lines.append(f"_invocation = {invocation(function, owner, is_aio)}")
+
+    is_opening = name in OPENING or (owner, name) == ("Users", "open")
+    is_repeatable = result not in UNREPEATABLE and (is_opening or not is_async)
+    creation = "_invocation" if is_repeatable else "None"
     if name == "__init__":
-        body = f"self._handle = {call}"
+        lines.append(f"self._adopt({call}, {creation})")
     elif result in objects:
-        body = f"return {'cls' if is_constructor else result}._of({call})"
+        lines.append(f"return {'cls' if is_constructor else result}._of({call}, {creation})")
     else:
-        body = call if result == "None" else f"return typing.cast({result!r}, {call})"
+        lines.append(call if result == "None" else f"return typing.cast({result!r}, {call})")
+
     head = "@classmethod\n" * is_constructor + "async " * (is_async and is_aio)
-    return f"{head}def {name}({', '.join(parameters(function))}) -> {result}:\n{doc(function)}    {body}\n"
+    body = "".join(f"    {line}\n" for line in lines)
+    return f"{head}def {name}({', '.join(parameters(function))}) -> {result}:\n{doc(function)}{body}"
 
 
 def wrapper_class(node: ast.ClassDef, objects: set[str], is_aio: bool) -> str:
@@ -131,9 +154,12 @@ def wrapper_class(node: ast.ClassDef, objects: set[str], is_aio: bool) -> str:
     base = "Async" if is_aio else "Blocking"
     if node.name in STREAMS:
         base += f"Events[{STREAMS[node.name]}]"
-        del methods["next"]
+    elif "close" in methods:
+        base += "Closing"
     else:
-        base = base + "Closing" if "close" in methods or node.name == "Wallet" else "Object"
+        base = "ReleasedWallet" if node.name == "Wallet" else "Object"
+    # The base classes have these.
+    methods = {name: each for name, each in methods.items() if name not in {"close", "next"}}
     public = [each for name, each in methods.items() if name[0] != "_" or name == "__init__" and not each.args.vararg]
     body = "\n".join(indent(wrapper(each, node.name, objects, is_aio), "    ") for each in public)
     return f"class {node.name}(_objects.{base}):\n{doc(node)}\n{body}"
@@ -145,7 +171,8 @@ def main(package: Path) -> None:
     data = [node for node in classes if node.decorator_list or "enum.Enum" in map(ast.unparse, node.bases)]
     objects = [node for node in classes if "_uniffi_make_instance" in functions(node.body)]
     objects = [node for node in objects if node.name != "Interruption"]
-    free = [each for name, each in functions(tree).items() if not name.startswith(("_", "uniffi_", "stop_runtime"))]
+    free = [each for name, each in functions(tree).items() if not name.startswith(("_", "uniffi_"))]
+    free = [each for each in free if each.name not in INTERNAL]
     names = {node.name for node in objects}
 
     with (package / "_native.pyi").open("a") as file:

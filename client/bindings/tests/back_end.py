@@ -2,24 +2,28 @@
 
 import asyncio
 import json
+import threading
+import time
 from pathlib import Path
 
 import holdfast
 from holdfast import Cluster, EventKind, KeptDevices, RecoverOptions, Storage, aio
-from scene import KEY, OPTIONS, SETTINGS, Link, Test, create, main, record
+from scene import (
+    KEY,
+    OPTIONS,
+    SETTINGS,
+    DictStore,
+    Link,
+    Table,
+    Test,
+    create,
+    main,
+    record,
+)
+from sql_table import SqlTable
 
 cluster = Cluster(SETTINGS)
 SECOND = RecoverOptions(device_name="second", keep=KeptDevices(all=True))
-
-
-class Table(dict):
-    def read(self, user):
-        return self.get(user)
-
-    async def swap(self, user, old, new):
-        if is_same := self.get(user) == old:
-            self[user] = new
-        return is_same
 
 
 class Service(Test):
@@ -45,6 +49,64 @@ class Service(Test):
         table["eve"] = table["ada"]
         with self.fails("Usage", "foreign_state"):
             users.open("eve")
+
+    def test_a_table_runs_in_the_callers_thread(self):
+        table = SqlTable()
+        store = cluster.users(table, holdfast.UsersOptions(key=bytes(32))).open("ada")
+        created = table.read("ada")
+
+        store.put("a", b"1")
+
+        self.assertGreater(table.read("ada"), created)
+
+    def test_a_store_runs_in_the_callers_thread_also_in_a_shared_commit(self):
+        class Local(DictStore):
+            def write(self, changes, is_durable):
+                threads.add(threading.get_ident())
+                super().write(changes, is_durable)
+
+        threads = set()
+        wallet, _ = create(cluster, Storage.custom(Local()))
+
+        wallet.key_value().put("a", bytes(300_000))
+
+        self.assertEqual(threads, {threading.get_ident()})
+
+    def test_a_head_that_cannot_be_stored_is_logged(self):
+        table = Table()
+        store = cluster.users(table, holdfast.UsersOptions(key=bytes(32))).open("ada")
+        table.swap = lambda *_: 1 / 0
+
+        with self.assertLogs("holdfast", "WARNING") as logs:
+            store.put("a", b"1")
+
+        self.assertIn("saved state not stored", logs.output[0])
+
+    def test_only_the_store_of_a_secret_file_closes_its_wallet(self):
+        users = cluster.users(Table(), holdfast.UsersOptions(key=bytes(32)))
+        other_request = users.open("ada")
+        with users.open("ada"), holdfast.open_key_value(Path("secret.json")) as store:
+            pass
+
+        other_request.put("a", b"1")
+        with self.fails("Usage", "usage"):
+            store.get("a")
+
+    def test_opening_has_a_deadline_and_a_missing_file_is_no_outage(self):
+        link, secret = Link(), json.loads(Path("secret.json").read_text())
+        link.mute()
+        Path("silent.json").write_text(json.dumps(secret | {"endpoints": link.settings.endpoints}))
+        began = time.monotonic()
+
+        with self.fails("Unavailable", "unavailable"):
+            holdfast.open_key_value("silent.json", holdfast.Deadlines(overall_ms=200))
+
+        # The default is 30 s.
+        self.assertLess(time.monotonic() - began, 20)
+        for path in ["missing.json", json.dumps(secret)]:
+            with self.fails("Usage", "usage") as caught:
+                holdfast.open_key_value(path)
+            self.assertNotIn(secret["state"], str(caught.exception))
 
     def test_the_problems_of_a_state_are_told_apart(self):
         state, wrong = create(cluster)[0].save_for(b"ada"), holdfast.Protection.key(bytes(32))
@@ -110,6 +172,20 @@ class KeyValue(Test):
 
         self.assertEqual([[entry.name for entry in page.entries] for page in (first, last)], [["b/1", "b/2"], ["b/3"]])
         self.assertIsNone(last.next)
+
+    def test_the_entries_of_a_prefix_need_no_pages(self):
+        names = [f"b/{number:04}" for number in range(1001)]
+        self.wallet.batch([record(name) for name in ["a", *names, "c"]], [])
+        self.wallet.push()
+
+        self.assertEqual([entry.name for entry in self.store.entries("b/")], names)
+
+    def test_entries_compare_with_any_value_and_print_without_their_content(self):
+        self.store.put("a", b"secret")
+        entry = self.store.get("a")
+
+        self.assertEqual([entry == other for other in (self.replica.get("a"), None, "a")], [True, False, False])
+        self.assertEqual(repr([entry]), "[KeyValueEntry of 6 bytes]")
 
     def test_an_update_sees_the_entries_and_returns_the_result_of_its_function(self):
         self.replica.put("a", b"1")

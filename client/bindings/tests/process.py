@@ -1,18 +1,33 @@
 """The package in its process: signals, threads, `fork`, pickling, the exit, and the metadata of the wheel."""
 
+import asyncio
 import copy
 import importlib.metadata
 import multiprocessing
 import os
 import pickle
+import shutil
 import signal
 import subprocess
 import sys
 import threading
 import time
 
+import holdfast
+import holdfast.aio
 from holdfast import Cluster, HoldfastError, Setup, Wallet
-from scene import KEY, PATIENCE_S, SETTINGS, Display, Link, Test, create, main, record
+from scene import (
+    KEY,
+    PATIENCE_S,
+    SETTINGS,
+    Display,
+    Link,
+    Table,
+    Test,
+    create,
+    main,
+    record,
+)
 
 
 def released_wallet(settings):
@@ -54,19 +69,91 @@ class Process(Test):
         self.interrupt(link, wallet.push, lambda: wallet.get("a"))
         self.assertEqual(wallet.push(), [])
 
-    def test_every_call_raises_in_a_child_of_a_parent_with_wallets(self):
-        (wallet, _), released = create(), released_wallet(SETTINGS)
-
-        def child():
-            for call in [wallet.push, wallet.list, released.push, create, lambda: released_wallet(SETTINGS)]:
-                with self.fails("Usage", "forked"):
-                    call()
-
-        process = multiprocessing.get_context("fork").Process(target=child, daemon=True)
+    def in_child(self, work):
+        process = multiprocessing.get_context("fork").Process(target=work, daemon=True)
         process.start()
         process.join(PATIENCE_S)
         self.assertEqual(process.exitcode, 0)
+
+    def test_stores_work_in_children_and_grandchildren_without_their_file(self):
+        shutil.copy("secret.json", "copy.json")
+        store = holdfast.open_key_value("copy.json")
+        wallet = store.wallet()
+        os.remove("copy.json")
+        store.put("forks", b"")
+
+        def append():
+            wallet.update(lambda tx: tx.key_value().put("forks", tx.key_value().get("forks").value + b"x"))
+
+        def child():
+            append()
+            if os.fork() == 0:
+                append()
+                os._exit(0)
+            self.assertEqual((os.wait()[1], store.get("forks").value), (0, b"xx"))
+
+        self.in_child(child)
+        self.assertEqual(store.get("forks").value, b"xx")
+
+    def test_a_child_has_the_users_and_the_changed_endpoints_of_its_parent(self):
+        link, table = Link(), Table()
+        cluster = Cluster(link.settings)
+        store = cluster.users(table, holdfast.UsersOptions(key=bytes(32))).open("ada")
+        cluster.set_settings(SETTINGS)
+        link.mute()
+
+        self.in_child(lambda: store.put("a", b"from the child"))
+
+        self.assertEqual(store.get("a").value, b"from the child")
+
+    def test_a_store_of_asyncio_works_in_a_child(self):
+        store = asyncio.run(holdfast.aio.open_key_value("secret.json"))
+
+        self.in_child(lambda: asyncio.run(store.put("aio", b"1")))
+
+        self.assertEqual(asyncio.run(store.get("aio")).value, b"1")
+
+    def test_a_child_can_make_new_wallets_but_not_use_those_that_its_parent_has_made_or_closed(self):
+        (wallet, _), released, closed = create(), released_wallet(SETTINGS), holdfast.open_key_value("secret.json")
+        closed.close()
+
+        def child():
+            for call in [wallet.push, wallet.list, released.push, lambda: closed.get("a")]:
+                with self.fails("Usage", "forked"):
+                    call()
+            create()[0].push()
+            released_wallet(SETTINGS).push()
+
+        self.in_child(child)
         self.assertTrue(wallet.pull().is_unchanged)
+
+    def test_interrupted_calls_leave_no_descriptors(self):
+        def time_out(*_):
+            raise TimeoutError
+
+        signal.signal(signal.SIGALRM, time_out)
+        with create()[0].watch() as watch:
+            next(watch)
+
+            def interrupt_a_wait():
+                signal.setitimer(signal.ITIMER_REAL, 0.05)
+                self.assertRaises(TimeoutError, next, watch)
+
+            interrupt_a_wait()
+            before = len(os.listdir("/proc/self/fd"))
+            for _ in range(20):
+                interrupt_a_wait()
+            self.assertLess(len(os.listdir("/proc/self/fd")), before + 20)
+
+    def test_blocking_calls_make_no_event_loop_and_no_thread_of_python(self):
+        script = """
+import asyncio, threading
+asyncio.events.new_event_loop = threading.Thread.start = None
+wallet = create(storage=Storage.custom(DictStore()))[0]
+wallet.update(lambda transaction: transaction.put(record("a", b"1")))
+print(wallet.get("a").body)
+"""
+        self.assertEqual(self.run_script(script), "b'1'\n")
 
     def run_script(self, script, first=""):
         command = [sys.executable, "-c", f"{first}\nimport os\nfrom scene import *\n{script}", *sys.argv[1:3]]

@@ -49,6 +49,18 @@ class BrokenDisplay:
         raise OSError("the database is down")
 
 
+class Table(dict):
+    """A table of users, with one plain and one `async` method."""
+
+    def read(self, user):
+        return self.get(user)
+
+    async def swap(self, user, old, new):
+        if is_same := self.get(user) == old:
+            self[user] = new
+        return is_same
+
+
 class DictStore:
     def __init__(self):
         self.rows, self.flushes = {}, 0

@@ -29,6 +29,12 @@ def swapping(store: holdfast.KeyValue) -> str:
     return store.put_if(entry.name, entry.value, entry.version)
 
 
+def explaining(error: HoldfastError.Refused | HoldfastError.Usage) -> str:
+    outage: HoldfastError.Unavailable = error  # type: ignore[assignment]
+    with holdfast.open_key_value("secret.json", holdfast.Deadlines(overall_ms=2000)) as store:
+        return outage.code + store.entries("errors/")[0].name
+
+
 async def waiting(wallet: aio.SharedWallet) -> str:
     async def first_name(transaction: aio.Transaction) -> str:
         return transaction.list()[0].name

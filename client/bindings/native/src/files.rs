@@ -4,6 +4,7 @@ use std::path::Path;
 
 use client::{Password, Secret, SecretFile};
 
+use crate::cluster::Deadlines;
 use crate::error::{Result, SdkError, invalid};
 use crate::key_value::{self, KeyValue};
 use crate::platform::{blocking, run};
@@ -30,10 +31,23 @@ pub async fn open_profile(
     run(async { Ok(SharedWallet(blocking(open)?)) }).await
 }
 
-/// Opens the wallet of a service with the secret file that `holdfast kv create` has written.
-#[uniffi::export]
-pub async fn open_key_value(path: String) -> Result<KeyValue, SdkError> {
-    key_value::open(SecretFile::read(path)?).await
+/// Opens the wallet of a service with the secret file that `holdfast kv create` has written. The deadlines hold for the
+/// opening and for all calls.
+#[uniffi::export(default(deadlines = None))]
+pub async fn open_key_value(
+    path: String,
+    deadlines: Option<Deadlines>,
+) -> Result<KeyValue, SdkError> {
+    key_value::open(SecretFile::read(path)?, deadlines).await
+}
+
+/// Like `open_key_value`, with the content of the file.
+#[uniffi::export(default(deadlines = None))]
+pub async fn load_key_value(
+    secret_file: Vec<u8>,
+    deadlines: Option<Deadlines>,
+) -> Result<KeyValue, SdkError> {
+    key_value::open(SecretFile::parse(&secret_file)?, deadlines).await
 }
 
 #[uniffi::export]

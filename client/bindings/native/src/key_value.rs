@@ -4,6 +4,7 @@ use std::fmt;
 
 use client::{SecretFile, WriteError};
 
+use crate::cluster::Deadlines;
 use crate::error::{Result, SdkError, in_doubt, parse};
 use crate::platform::{client_builder, run};
 use crate::wallet::{SharedWallet, on_runtime};
@@ -35,23 +36,33 @@ pub struct KeyValuePage {
 
 /// A wallet as a key-value store. A write resolves an unknown outcome itself, until its deadline.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
-pub struct KeyValue(pub(crate) client::KeyValue);
+pub struct KeyValue(pub(crate) client::KeyValue, pub(crate) Ownership);
 
-/// Opens the wallet of a service with the content of its secret file, which `holdfast kv create` writes.
-#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
-pub async fn load_key_value(secret_file: Vec<u8>) -> Result<KeyValue, SdkError> {
-    open(SecretFile::parse(&secret_file)?).await
+/// Whether `close` of a store closes its wallet.
+pub(crate) enum Ownership {
+    Owned,
+    /// The store is a view of a wallet that the program or `Users` has opened.
+    Borrowed,
 }
 
-pub(crate) async fn open(file: SecretFile) -> Result<KeyValue> {
-    let client = client_builder().settings(&file.settings).build()?;
-    run(async move { Ok(KeyValue(file.open(&client).await?)) }).await
+/// Opens the wallet of a service with the content of its secret file, which `holdfast kv create` writes.
+// In JavaScript, the next argument is the signal that limits the call. `files.rs` has the form of the other languages.
+#[cfg(target_family = "wasm")]
+#[cfg_attr(not(target_family = "wasm"), uniffi::export)]
+pub async fn load_key_value(secret_file: Vec<u8>) -> Result<KeyValue, SdkError> {
+    open(SecretFile::parse(&secret_file)?, None).await
+}
+
+pub(crate) async fn open(file: SecretFile, deadlines: Option<Deadlines>) -> Result<KeyValue> {
+    let deadlines = deadlines.map(Into::into).unwrap_or_default();
+    let client = client_builder().settings(&file.settings).deadlines(deadlines).build()?;
+    run(async move { Ok(KeyValue(file.open(&client).await?, Ownership::Owned)) }).await
 }
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     pub fn key_value(&self) -> KeyValue {
-        KeyValue(self.0.key_value())
+        KeyValue(self.0.key_value(), Ownership::Borrowed)
     }
 }
 
@@ -78,6 +89,20 @@ impl KeyValue {
             .list(&prefix, after.as_deref(), page_size(limit))
             .await?
             .into())
+    }
+
+    /// All entries whose names begin with `prefix`, by name. They are no snapshot if there are more than 1,000.
+    pub async fn entries(&self, prefix: String) -> Result<Vec<KeyValueEntry>, SdkError> {
+        let mut entries = Vec::new();
+        let mut after = None;
+        loop {
+            let page = self.list(prefix.clone(), after, None).await?;
+            entries.extend(page.entries);
+            after = page.next;
+            if after.is_none() {
+                return Ok(entries);
+            }
+        }
     }
 
     /// Stores a value, and returns its version.
@@ -107,6 +132,14 @@ impl KeyValue {
     pub async fn delete_if(&self, name: String, expected: String) -> Result<(), SdkError> {
         let expected = parse(&expected)?;
         on_runtime!(self, |store| store.delete_if(&name, expected).await.map_err(of_write)?)
+    }
+
+    /// Closes the wallet of a secret file. A store of `Users` or of a `SharedWallet` leaves its wallet open.
+    pub async fn close(&self) -> Result<(), SdkError> {
+        match self.1 {
+            Ownership::Owned => self.wallet().close().await,
+            Ownership::Borrowed => Ok(()),
+        }
     }
 }
 

@@ -16,6 +16,7 @@ pub mod callbacks;
 pub mod cluster;
 pub mod credentials;
 pub mod error;
+mod events;
 pub mod extract;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;

@@ -1,15 +1,11 @@
 //! Renewals and changes of status, on request or as they happen.
 
-use std::sync::Arc;
-
-use futures::StreamExt;
-use futures::lock::Mutex;
-use futures::stream::{AbortHandle, Abortable, abortable};
+use futures::TryStreamExt;
 
 use crate::credentials::StatusCheck;
 use crate::error::{Result, SdkError, of_holder};
+use crate::events::Events;
 use crate::holder::{Holder, holding};
-use crate::platform::run;
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
 pub enum UpdateKind {
@@ -38,10 +34,7 @@ pub struct Update {
 
 /// Automatic updates. They run from the first `next` until `close`.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Object))]
-pub struct Updates {
-    updates: Arc<Mutex<Option<Abortable<client::Updates>>>>,
-    end: AbortHandle,
-}
+pub struct Updates(Events<client::Update>);
 
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl Holder {
@@ -56,8 +49,7 @@ impl Holder {
     }
 
     pub fn updates(&self) -> Updates {
-        let (updates, end) = abortable(self.0.updates());
-        Updates { updates: Arc::new(Mutex::new(Some(updates))), end }
+        Updates(Events::new(self.0.updates().map_err(of_holder)))
     }
 }
 
@@ -65,22 +57,11 @@ impl Holder {
 impl Updates {
     /// Waits for the next update. Returns nothing once this object or its wallet is closed.
     pub async fn next(&self) -> Result<Option<Update>, SdkError> {
-        let updates = self.updates.clone();
-        run(async move {
-            match updates.lock().await.as_mut() {
-                Some(updates) => {
-                    Ok(updates.next().await.transpose().map_err(of_holder)?.map(Into::into))
-                }
-                None => Ok(None),
-            }
-        })
-        .await
+        Ok(self.0.next().await?.map(Into::into))
     }
 
     pub async fn close(&self) -> Result<(), SdkError> {
-        self.end.abort();
-        self.updates.lock().await.take();
-        Ok(())
+        self.0.close().await
     }
 }
 

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 
 use crate::cluster::Cluster;
 use crate::error::{CallbackError, Result, SdkError, invalid};
-use crate::key_value::KeyValue;
+use crate::key_value::{KeyValue, Ownership};
 use crate::wallet::on_runtime;
 
 /// The service's table of users. A row has at most 2 KiB, and no secret in clear.
@@ -80,12 +80,15 @@ impl Cluster {
 impl Users {
     /// Opens the wallet of a user, and creates it if there is none. Call it for each request.
     pub async fn open(&self, user: String) -> Result<KeyValue, SdkError> {
-        on_runtime!(self, |users| KeyValue(users.open(&user).await.map_err(of_users)?))
+        let store = on_runtime!(self, |users| users.open(&user).await.map_err(of_users)?)?;
+        Ok(KeyValue(store, Ownership::Borrowed))
     }
 
     /// Like `open`, but fails with `no_such_user` if there is no wallet.
     pub async fn open_existing(&self, user: String) -> Result<KeyValue, SdkError> {
-        on_runtime!(self, |users| KeyValue(users.open_existing(&user).await.map_err(of_users)?))
+        let store =
+            on_runtime!(self, |users| users.open_existing(&user).await.map_err(of_users)?)?;
+        Ok(KeyValue(store, Ownership::Borrowed))
     }
 
     /// Creates the wallet with this token, such as an invitation. Returns false if it exists already.

@@ -1,15 +1,10 @@
 //! Watches: the changes of a wallet, one event at a time.
 
-use std::sync::Arc;
-
-use client::ClientError;
-use futures::StreamExt;
-use futures::lock::Mutex;
-use futures::stream::{AbortHandle, BoxStream, Stream, abortable};
+use futures::TryStreamExt;
 
 use crate::error::{Result, SdkError};
+use crate::events::Events;
 use crate::key_value::{KeyValue, KeyValueEntry};
-use crate::platform::run;
 use crate::wallet::SharedWallet;
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Enum))]
@@ -39,7 +34,7 @@ pub struct Watch(Events<client::Event>);
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl SharedWallet {
     pub fn watch(&self) -> Watch {
-        Watch(Events::new(self.0.watch()))
+        Watch(Events::new(self.0.watch().err_into()))
     }
 }
 
@@ -83,7 +78,7 @@ pub struct KeyValueWatch(Events<client::KeyValueEvent>);
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 impl KeyValue {
     pub fn watch(&self, prefix: String) -> KeyValueWatch {
-        KeyValueWatch(Events::new(self.0.watch(&prefix)))
+        KeyValueWatch(Events::new(self.0.watch(&prefix).err_into()))
     }
 }
 
@@ -107,30 +102,6 @@ impl KeyValueWatch {
 
     pub async fn close(&self) -> Result<(), SdkError> {
         self.0.close().await
-    }
-}
-
-/// A stream that one caller can close while another one waits.
-struct Events<T> {
-    stream: Arc<Mutex<BoxStream<'static, Result<T, ClientError>>>>,
-    end: AbortHandle,
-}
-
-impl<T: Send + 'static> Events<T> {
-    fn new(stream: impl Stream<Item = Result<T, ClientError>> + Send + 'static) -> Self {
-        let (stream, end) = abortable(stream);
-        Self { stream: Arc::new(Mutex::new(stream.boxed())), end }
-    }
-
-    async fn next(&self) -> Result<Option<T>> {
-        let stream = self.stream.clone();
-        run(async move { Ok(stream.lock().await.next().await.transpose()?) }).await
-    }
-
-    async fn close(&self) -> Result<()> {
-        self.end.abort();
-        *self.stream.lock().await = futures::stream::empty().boxed();
-        Ok(())
     }
 }
 

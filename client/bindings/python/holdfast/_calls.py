@@ -1,28 +1,73 @@
-"""Runs the calls of the library, and the callbacks that they make.
+"""Waits for the calls of the library.
 
-The work of a call runs on other threads. Its caller waits in Python, so that Ctrl-C or a cancellation ends the wait at
-once and then stops the work. Meanwhile the caller runs the call's callbacks, with its own thread and context.
+The work of a call runs on the library's threads. Its caller waits in Python, so that Ctrl-C or a cancellation ends the
+wait at once and then stops the work. Meanwhile the caller runs the *jobs* that the work posts to it: its callbacks.
+
+`Blocking` waits on a socket, which gevent understands, and `Async` on the event loop. They share their steps as
+coroutines. Those of `Blocking` never suspend, so they need no event loop.
 """
 
 from __future__ import annotations
 
 import asyncio
-import inspect
+import ctypes
+import enum
+import itertools
+import os
+import socket
 import threading
-from collections.abc import Callable, Iterator
-from concurrent import futures
+from _thread import RLock
+from collections import deque
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
-from queue import SimpleQueue
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _native, _process
 from ._interfaces import HoldfastError
 
-Function = Callable[..., Any]
-Job = tuple["futures.Future[Any]", Function, tuple[Any, ...]]
+if TYPE_CHECKING:
+    from typing_extensions import Self  # noqa: UP035 (Python 3.10 lacks it)
 
-locked: list[tuple[int, object]] = []
-"""Threads that run a callback, each with the wallet that stays locked until it returns."""
+Function = Callable[..., Any]
+
+_LAST_SIGNAL_LIMIT_S = 1
+_calls: dict[int, Call] = {}
+"""The calls in progress, by their number."""
+_numbers = itertools.count()
+
+
+class Signal(enum.IntEnum):
+    """Why a call wakes up. UniFFI answers each poll of a future with one of the first two."""
+
+    READY = 0
+    POLL_AGAIN = 1
+    JOB = 2
+
+
+class Job(NamedTuple):
+    run: Callable[[], Awaitable[None] | None]
+    abandon: Callable[[], object]
+    """Called if the call ends before `run` has returned."""
+
+
+class _Future(NamedTuple):
+    """A future of Rust, and the functions of UniFFI for it."""
+
+    handle: int
+    poll: Function
+    complete: Function
+    free: Function
+    lift: Function
+    errors: object
+
+
+async def _describe_future(*parts: Any) -> _Future:
+    return _Future(*parts)
+
+
+# UniFFI would wait on an event loop. With this, its `async` methods return their future at once.
+_native._uniffi_rust_call_async = _describe_future
 
 # UniFFI takes `len` for the number of bytes, which is wrong for a `memoryview` of wider items.
 _write_bytes = _native._UniffiFfiConverterBytes.write
@@ -30,9 +75,11 @@ _native._UniffiFfiConverterBytes.write = lambda value, buffer: _write_bytes(byte
 
 
 @contextmanager
-def _own_errors() -> Iterator[None]:
+def _in_library() -> Iterator[None]:
+    """Surrounds a step on this thread, and converts its errors."""
     try:
-        yield
+        with _process.visit():
+            yield
     except _native.SdkError as error:
         own = getattr(HoldfastError, type(error).__name__)
         raise own(error.reason, error.code, getattr(error, "doubt", None)) from None
@@ -40,291 +87,224 @@ def _own_errors() -> Iterator[None]:
         raise getattr(HoldfastError, type(error).__name__)(str(error)) from None
 
 
-@contextmanager
-def _as_callback() -> Iterator[None]:
-    """UniFFI prints other exceptions, and takes a `KeyboardInterrupt` for success."""
-    try:
-        yield
-    except BaseException as error:  # noqa: BLE001
-        raise _native.CallbackError.Failed(repr(error)) from None
-
-
-def _plain(function: Function, *arguments: Any) -> Any:
-    result = function(*arguments)
-    if inspect.iscoroutine(result):
-        result.close()
-        raise TypeError(f"{function.__qualname__} cannot be async here")
-    return result
-
-
-def _expect(kind: type, value: Any) -> Any:
-    if not isinstance(value, kind):
-        raise TypeError(f"expected {kind.__name__}, got {type(value).__name__}")
-    return value
-
-
 def direct(function: Function, *arguments: Any) -> Any:
-    """Makes a call that does not wait, on this thread."""
-    with _process.visit(), _own_errors():
+    """Makes a call that is not asynchronous, on this thread."""
+    with _in_library():
         return function(*arguments)
 
 
-async def _awaited(function: Function, arguments: tuple[Any, ...]) -> Any:
-    if _process.is_stopped:
-        raise asyncio.CancelledError
-    with _own_errors():
-        return await function(*arguments)
-
-
-def start(function: Function, *arguments: Any) -> futures.Future[Any]:
-    """Begins an asynchronous call. Cancelling the future stops its work."""
-    _process.claim()
-    return _process.submit(_awaited(function, arguments))
+def blocking_caller() -> Blocking | None:
+    """The blocking call that waits for the work of this thread."""
+    call = _calls.get(_native.current_caller())
+    return call if isinstance(call, Blocking) else None
 
 
 class Call:
-    """One call, with the callbacks that belong to it. If one of them raises, the call raises the same."""
+    """One call. It is in progress within its `with` block, which raises the exceptions in `errors`."""
 
     def __init__(self) -> None:
         self.errors: list[Exception] = []
-        self.post: Callable[[Job | None], object]
+        self._number = next(_numbers) % 0xFFFF_FFFF + 1
+        self._pid = os.getpid()
+        self._jobs: deque[Job] = deque()
+        self._lock = RLock()
+        self._has_ended = False
+        self._is_polled = False
+        """Whether UniFFI still owes the signal for a poll."""
 
-    def answer(self, function: Function, *arguments: Any) -> Any:
-        """Runs a callback for a thread of the library."""
+    def __enter__(self) -> Self:
+        _calls[self._number] = self
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        del _calls[self._number]
+        if self._pid != os.getpid():
+            return
+        with self._lock:
+            self._has_ended = True
+        while self._jobs:
+            self._jobs.popleft().abandon()
+        self._release()
+        if self.errors and (kind is None or issubclass(kind, HoldfastError)):
+            self._raise_error_of_callback()
+
+    def _raise_error_of_callback(self) -> None:
+        """The exception keeps its own context, in place of the library's error that it has caused."""
+        error = self.errors.pop()
+        context = error.__context__
+        try:
+            raise error
+        finally:
+            error.__context__ = context
+            # A cycle through the traceback would keep the wallet open.
+            del error
+
+    def post(self, job: Job) -> None:
+        """Lets the caller run a job. Any thread may do that."""
+        with self._lock:
+            if not self._has_ended:
+                self._jobs.append(job)
+                self._signal(Signal.JOB)
+                return
+        job.abandon()
+
+    async def poll(self, function: Function, *arguments: Any) -> Any:
+        """Makes an asynchronous call."""
+        with _in_library():
+            future: _Future = await function(*arguments)
+        try:
+            signal = Signal.POLL_AGAIN
+            while signal is Signal.POLL_AGAIN:
+                with _in_library():
+                    self._is_polled = True
+                    self._poll(future)
+                signal = await self._serve()
+                self._is_polled = False
+            with _in_library():
+                result = _native._uniffi_rust_call_with_error(future.errors, future.complete, future.handle)
+                return future.lift(result)
+        finally:
+            if self._pid == os.getpid() and not _process.is_stopped:
+                direct(future.free, future.handle)
+
+    async def _serve(self) -> Signal:
+        """Runs jobs until another signal arrives."""
+        while (signal := await self._receive()) is Signal.JOB:
+            _process.check_running()
+            if rest := self._jobs[0].run():
+                await rest
+            self._jobs.popleft()
+        return signal
+
+    def _poll(self, future: _Future) -> None:
         raise NotImplementedError
 
-    def ask(self, function: Function, *arguments: Any) -> futures.Future[Any]:
-        """Lets the caller run a callback."""
-        answer: futures.Future[Any] = futures.Future()
-        self.post((answer, function, arguments))
-        return answer
+    def _signal(self, signal: Signal) -> None:
+        raise NotImplementedError
 
-    @contextmanager
-    def _answering(self, answer: futures.Future[Any]) -> Iterator[None]:
-        try:
-            yield
-        except Exception as error:  # noqa: BLE001
-            self.errors.append(error)
-            answer.set_exception(RuntimeError(repr(error)))
+    async def _receive(self) -> Signal:
+        raise NotImplementedError
 
-    def _result(self, work: futures.Future[Any]) -> Any:
-        try:
-            _process.check()
-            if self.errors:
-                raise self.errors.pop()
-            return work.result()
-        finally:
-            # A cycle through the traceback would keep the wallet open.
-            del work
+    def _release(self) -> None:
+        """Frees the means of waiting."""
+
+
+class _Byte(ctypes.c_int8):
+    """ctypes passes a subclass on as it is, so that it can serve as a buffer."""
+
+
+# The continuation of a blocking call writes its signal to a socket. It runs no code of Python, in which the exception of
+# a Ctrl-C would be raised and lost.
+_write_signal = ctypes.CFUNCTYPE(None, ctypes.c_uint64, _Byte)(os.write)
+_continue_blocking = ctypes.cast(_write_signal, _native._UNIFFI_RUST_FUTURE_CONTINUATION_CALLBACK)
 
 
 class Blocking(Call):
     def __init__(self) -> None:
         super().__init__()
-        self._jobs: SimpleQueue[Job | None] = SimpleQueue()
-        self._gone: futures.Future[None] = futures.Future()
-        self.post = self._jobs.put
+        self.thread = threading.get_native_id()
+        self._sockets: tuple[socket.socket, socket.socket] | None = None
 
-    def answer(self, function: Function, *arguments: Any) -> Any:
-        answer = self.ask(function, *arguments)
-        futures.wait([answer, self._gone], return_when=futures.FIRST_COMPLETED)
-        return answer.result(timeout=0)
+    async def run_in_thread(self, function: Function, *arguments: Any) -> Any:
+        """Makes a call that is not asynchronous, and that may block."""
+        work: list[Function] = [partial(direct, function, *arguments)]
+        results: list[Any] = []
+        errors: list[BaseException] = []
 
-    def wait(self, work: futures.Future[Any]) -> Any:
+        # The thread keeps no reference to the wallet, because the caller may drop its last one to release a directory.
+        def job() -> None:
+            try:
+                results.append(work.pop()())
+            except BaseException as error:  # noqa: BLE001
+                errors.append(error)
+            with self._lock:
+                if not self._has_ended:
+                    self._signal(Signal.READY)
+
+        with _in_library(), self._as_caller():
+            _process.spawn(job)
+        await self._serve()
+        _process.check_running()
+        if errors:
+            raise errors.pop()
+        return results.pop()
+
+    @contextmanager
+    def _as_caller(self) -> Iterator[int]:
+        """Surrounds the start of work. Yields the descriptor for its signals."""
+        if self._sockets is None:
+            self._sockets = socket.socketpair()
+            self._sockets[0].settimeout(None)
+        outer = _native.replace_caller(self._number)
         try:
-            work.add_done_callback(lambda _: self.post(None))
-            while job := self._jobs.get():
-                answer, function, arguments = job
-                if answer.set_running_or_notify_cancel():
-                    with self._answering(answer):
-                        answer.set_result(_plain(function, *arguments))
-            return self._result(work)
+            yield self._sockets[1].fileno()
         finally:
-            self._gone.set_result(None)
-            work.cancel()
-            del work
+            _native.replace_caller(outer)
 
-    def run(self, function: Function, *arguments: Any) -> Any:
-        """Waits for an asynchronous call."""
-        return self.wait(start(function, *arguments))
+    def _poll(self, future: _Future) -> None:
+        with self._as_caller() as descriptor:
+            future.poll(future.handle, _continue_blocking, descriptor)
 
-    def read(self, function: Function, *arguments: Any) -> Any:
-        """Makes an offline call. It may wait for a busy directory or a store, and only the main thread gets signals."""
-        if threading.current_thread() is threading.main_thread():
-            _process.check()
-            return self.wait(_in_thread(direct, function, *arguments))
-        return direct(function, *arguments)
+    def _signal(self, signal: Signal) -> None:
+        assert self._sockets
+        os.write(self._sockets[1].fileno(), bytes([signal]))
 
-    def interruptibly(self, function: Function, *arguments: Any) -> Any:
-        """Waits for a call of `Wallet`."""
-        _process.claim()
-        interruption = _native.Interruption()
+    async def _receive(self) -> Signal:
+        assert self._sockets
+        # A fork copies greenlets that wait. Such a copy must leave the signal to the parent.
+        self._sockets[0].recv(1, socket.MSG_PEEK)
+        if self._pid != os.getpid():
+            raise _process.forked()
+        return Signal(self._sockets[0].recv(1)[0])
 
-        def call() -> Any:
-            interruption.attach()
-            return direct(function, *arguments)
+    def _release(self) -> None:
+        if self._sockets is None:
+            return
+        # The signal for the last poll of an interrupted call may be on its way. It must not reach another file that gets
+        # the same descriptor, so the socket stays open unless that signal arrives.
+        is_safe = not self._is_polled or self._has_last_signal()
+        for end in self._sockets:
+            (end.close if is_safe else end.detach)()
 
-        try:
-            return self.wait(_in_thread(call))
-        finally:
-            interruption.interrupt()
+    def _has_last_signal(self) -> bool:
+        assert self._sockets
+        self._sockets[0].settimeout(0 if _process.is_stopped else _LAST_SIGNAL_LIMIT_S)
+        with suppress(OSError):
+            while self._sockets[0].recv(1)[0] == Signal.JOB:
+                pass
+            return True
+        return False
 
 
-def _in_thread(function: Function, *arguments: Any) -> futures.Future[Any]:
-    """A pool could be exhausted by calls that wait, and would delay the end of the process."""
-    work: futures.Future[Any] = futures.Future()
+def _signal_async(number: int, signal: int) -> None:
+    if call := _calls.get(number):
+        call._signal(Signal(signal))
 
-    def run(work: futures.Future[Any]) -> None:
-        try:
-            work.set_result(function(*arguments))
-        except BaseException as error:  # noqa: BLE001
-            work.set_exception(error)
-            del work
 
-    work.set_running_or_notify_cancel()
-    threading.Thread(target=run, args=[work], name="holdfast", daemon=True).start()
-    return work
+_continue_async = _native._UNIFFI_RUST_FUTURE_CONTINUATION_CALLBACK(_signal_async)
 
 
 class Async(Call):
+    """It has no socket, because a program may have more calls in progress than descriptors."""
+
     def __init__(self) -> None:
         super().__init__()
-        loop, jobs = asyncio.get_running_loop(), asyncio.Queue[Job | None]()
-        self._jobs = jobs
-        self.post = lambda job: loop.is_closed() or loop.call_soon_threadsafe(jobs.put_nowait, job)
+        self._loop = asyncio.get_running_loop()
+        self._signals: deque[Signal] = deque()
+        self._is_woken = asyncio.Event()
 
-    def answer(self, function: Function, *arguments: Any) -> Any:
-        # The wallet is locked meanwhile, so the event loop may be waiting for it.
-        answer: futures.Future[Any] = futures.Future()
-        with self._answering(answer):
-            answer.set_result(_plain(function, *arguments))
-        return answer.result()
+    def _poll(self, future: _Future) -> None:
+        future.poll(future.handle, _continue_async, self._number)
 
-    async def wait(self, work: futures.Future[Any]) -> Any:
-        try:
-            work.add_done_callback(lambda _: self.post(None))
-            while job := await self._jobs.get():
-                answer, function, arguments = job
-                if answer.set_running_or_notify_cancel():
-                    with self._answering(answer):
-                        result = function(*arguments)
-                        answer.set_result(await result if inspect.isawaitable(result) else result)
-            return self._result(work)
-        finally:
-            work.cancel()
-            del work
+    def _signal(self, signal: Signal) -> None:
+        self._signals.append(signal)
+        # The loop may be closed.
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._is_woken.set)
 
-    async def run(self, function: Function, *arguments: Any) -> Any:
-        return await self.wait(start(function, *arguments))
-
-
-async def until_done(work: futures.Future[Any]) -> None:
-    """Cancelling this wait leaves the work alone."""
-    call = Async()
-    work.add_done_callback(lambda _: call.post(None))
-    await call._jobs.get()
-
-
-class Prompt:
-    """A `CodeDisplay` or a `Confirmation`."""
-
-    def __init__(self, call: Call, user: Any, locked_wallet: object = None) -> None:
-        self._call, self._user, self._locked_wallet = call, user, locked_wallet
-
-    def show(self, code: str) -> None:
-        with _as_callback():
-            self._call.answer(self._show, code)
-
-    def _show(self, code: str) -> None:
-        locked.append(entry := (threading.get_ident(), self._locked_wallet))
-        try:
-            _plain(self._user.show, code)
-        finally:
-            locked.remove(entry)
-
-    def confirm(self, *arguments: Any) -> bool:
-        with _as_callback():
-            return bool(self._call.answer(self._user.confirm, *arguments))
-
-
-class Body:
-    """The function of a transaction. Keeps the result of its last attempt."""
-
-    def __init__(self, call: Call, function: Function, wrap: Function) -> None:
-        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-            raise TypeError("the function of a transaction cannot be a generator: return a list instead")
-        self._call, self._function, self._wrap = call, function, wrap
-        self.result: Any = None
-
-    async def run(self, transaction: Any) -> None:
-        with _as_callback():
-            self.result = await asyncio.wrap_future(self._call.ask(self._function, self._wrap(transaction)))
-
-
-class Service:
-    """A store, `DeviceKeys` or an `Attester`. Its `async` methods run on the loop that gave it to `aio`, or the library's."""
-
-    def __init__(self, service: Any, is_aio: bool) -> None:
-        self._service = service
-        self._loop: asyncio.AbstractEventLoop | None = None
-        # A blocking call would stop the loop that has to answer it.
-        if is_aio:
-            with suppress(RuntimeError):
-                self._loop = asyncio.get_running_loop()
-
-    async def _call(self, name: str, kind: type, *arguments: Any) -> Any:
-        result: Any = None
-
-        async def finish() -> None:
-            # The debug mode of asyncio logs the results of tasks, and this one may be a secret.
-            nonlocal result
-            result = await result
-
-        with _as_callback():
-            method = getattr(self._service, name)
-            if inspect.iscoroutinefunction(method):
-                result = method(*arguments)
-            else:
-                result = await asyncio.wrap_future(_in_thread(method, *arguments))
-            if inspect.isawaitable(result):
-                loop = self._loop or asyncio.get_running_loop()
-                await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(finish(), loop))
-            # UniFFI never completes a call whose result has another type.
-            return _expect(kind, result)
-
-    async def sign(self, *arguments: bytes) -> Any:
-        return await self._call("sign", bytes, *arguments)
-
-    async def attest_wallet(self, authorization_server: str) -> Any:
-        attestation = await self._call("attest_wallet", object, authorization_server)
-        with _as_callback():
-            return None if attestation is None else _expect(str, attestation)
-
-    async def attest_keys(self, request: Any) -> Any:
-        return await self._call("attest_keys", str, request)
-
-    async def agree(self, peer: bytes) -> Any:
-        return await self._call("agree", bytes, peer)
-
-    async def read(self, user: str) -> Any:
-        row = await self._call("read", object, user)
-        with _as_callback():
-            return None if row is None else bytes(memoryview(row))
-
-    async def swap(self, *arguments: Any) -> Any:
-        return await self._call("swap", bool, *arguments)
-
-    async def flush(self) -> None:
-        await self._call("flush", object)
-
-    def get(self, table: str, key: bytes) -> Any:
-        with _as_callback():
-            return _plain(self._service.get, table, key)
-
-    def scan(self, table: str, prefix: bytes) -> Any:
-        with _as_callback():
-            return list(_plain(self._service.scan, table, prefix))
-
-    def write(self, changes: Any, is_durable: bool) -> None:
-        with _as_callback():
-            _plain(self._service.write, changes, is_durable)
+    async def _receive(self) -> Signal:
+        # A future that is ready signals during its poll. So no cancellation can come between the poll and its result.
+        while not self._signals:
+            await self._is_woken.wait()
+            self._is_woken.clear()
+        return self._signals.popleft()

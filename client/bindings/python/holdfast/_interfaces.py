@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable
-from typing import ClassVar, Protocol
+from typing import TYPE_CHECKING, Protocol, TypeAlias
 
 from . import _native
 
@@ -11,14 +11,11 @@ from . import _native
 class HoldfastError(Exception):
     """An error. Its subclass tells how to react."""
 
-    Refused: ClassVar[type[HoldfastError]]
-    """A retry is refused again."""
-    Usage: ClassVar[type[HoldfastError]]
-    """The call must change first."""
-    Unavailable: ClassVar[type[HoldfastError]]
-    """Try again later. No data is lost."""
-    Integrity: ClassVar[type[HoldfastError]]
-    """The data is not what the wallet's devices signed."""
+    if TYPE_CHECKING:
+        Refused: TypeAlias = "_Refused"
+        Usage: TypeAlias = "_Usage"
+        Unavailable: TypeAlias = "_Unavailable"
+        Integrity: TypeAlias = "_Integrity"
 
     def __init__(self, reason: str = "", code: str = "", doubt: str | None = None) -> None:
         super().__init__(reason)
@@ -28,9 +25,26 @@ class HoldfastError(Exception):
         """For `resolve`, if a transaction may have been committed."""
 
 
-for _name in ("Refused", "Usage", "Unavailable", "Integrity"):
-    _members = {"__qualname__": f"HoldfastError.{_name}", "__module__": "holdfast"}
-    setattr(HoldfastError, _name, type(_name, (HoldfastError,), _members))
+class _Refused(HoldfastError):
+    """A retry is refused again."""
+
+
+class _Usage(HoldfastError):
+    """The call must change first."""
+
+
+class _Unavailable(HoldfastError):
+    """Try again later. No data is lost."""
+
+
+class _Integrity(HoldfastError):
+    """The data is not what the wallet's devices signed."""
+
+
+for _class in HoldfastError.__subclasses__():
+    _name = _class.__name__.removeprefix("_")
+    _class.__name__, _class.__qualname__, _class.__module__ = _name, f"HoldfastError.{_name}", "holdfast"
+    setattr(HoldfastError, _name, _class)
 
 
 class CodeDisplay(Protocol):
@@ -77,7 +91,7 @@ class Attester(Protocol):
 
 
 class Store(Protocol):
-    """The encrypted local copy of one wallet. Any thread may call it. Only `flush` may be `async`."""
+    """The encrypted local copy of one wallet. Several threads may call it. Only `flush` may be `async`."""
 
     def get(self, table: str, key: bytes) -> bytes | None:
         raise NotImplementedError

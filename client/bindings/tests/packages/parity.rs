@@ -158,7 +158,7 @@ pub(crate) fn check_package(language: &str, package: &Path) {
             let name = match (language, owner, name) {
                 (_, _, "new") => return class(&text, owner).is_none(),
                 // A base class has it.
-                ("python", "Watch" | "KeyValueWatch" | "Updates", "next") => return false,
+                ("python", _, "next" | "close") => return false,
                 ("python", ..) => name.to_owned(),
                 ("kotlin", _, "close") => "shutdown".to_owned(),
                 _ => camel_case(name),

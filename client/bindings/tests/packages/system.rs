@@ -8,7 +8,7 @@ use crate::Scene;
 #[ignore = "make test-system"]
 async fn python_syncs_with_a_rust_device() {
     let mut scene = Scene::new("python").await;
-    let install = "python3 -m pip install -q --no-index --target site $PACKAGE/*.whl; cp $PACKAGE/example.py $TESTS/*.py .";
+    let install = "python3 -m pip install -q --no-index --target site $PACKAGE/*.whl; cp -r $PACKAGE/example.py $TESTS/*.py $TESTS/servers .";
     // This Python has mypy and cryptography.
     let python =
         "PYTHONPATH=site ${XDG_CACHE_HOME:-$HOME/.cache}/holdfast/tools/python/venv/bin/python";
@@ -18,6 +18,8 @@ async fn python_syncs_with_a_rust_device() {
     for script in ["back_end", "blocking_calls", "asyncio_calls", "process"] {
         scene.run(&format!("{python} {script}.py")).await;
     }
+    // This one has Django, Flask, gunicorn and gevent.
+    scene.run(&format!("{} servers.py", python.replace("tools/python", "tools/wsgi"))).await;
     scene.check_holder(&format!("{python} holder.py")).await;
     let (endpoint, ca) = (&scene.cluster.endpoints()[0], scene.cluster.ca());
     scene.run(&format!("{python} released.py {endpoint} {}", ca.display())).await;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use crate::error::{CallbackError, SdkError};
-use crate::platform::RUNTIME;
+use crate::platform::runtime;
 
 pub(super) type Result<T, E = HoldfastError> = std::result::Result<T, E>;
 
@@ -72,7 +72,7 @@ impl Interruption {
 
 pub(super) fn wait<T>(call: impl Future<Output = Result<T, SdkError>>) -> Result<T> {
     let mut interruption = INTERRUPTION.with_borrow(|interruption| interruption.0.subscribe());
-    RUNTIME.block_on(async {
+    runtime().block_on(async {
         tokio::select! {
             biased;
             Ok(_) = interruption.wait_for(|is_interrupted| *is_interrupted) => {

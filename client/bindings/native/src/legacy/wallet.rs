@@ -42,15 +42,29 @@ impl Setup {
 }
 
 /// The directories of open `Wallet`s. Programs rely on the refusal of a second one, and an idle profile has no lock.
-static DIRECTORIES: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+static DIRECTORIES: Mutex<BTreeSet<Directory>> = Mutex::new(BTreeSet::new());
+
+/// A directory that a process has open. A child of `fork` cannot use the wallets of its parent, and may open their
+/// directories.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Directory {
+    process: u32,
+    path: PathBuf,
+}
+
+impl Directory {
+    fn of(path: &str) -> Option<Self> {
+        Some(Self { process: std::process::id(), path: std::fs::canonicalize(path).ok()? })
+    }
+}
 
 /// A wallet on this device. Its calls block.
 #[derive(uniffi::Object)]
-pub(super) struct Wallet(pub(super) SharedWallet, Option<PathBuf>);
+pub(super) struct Wallet(pub(super) SharedWallet, Option<Directory>);
 
 impl Wallet {
     pub(super) fn new(wallet: SharedWallet, directory: Option<String>) -> Self {
-        let directory = directory.and_then(|directory| std::fs::canonicalize(directory).ok());
+        let directory = directory.and_then(|directory| Directory::of(&directory));
         DIRECTORIES.lock().extend(directory.clone());
         Self(wallet, directory)
     }
@@ -90,7 +104,7 @@ impl Wallet {
     /// Opens a profile directory. Works offline.
     #[uniffi::constructor(default(device_passphrase = None))]
     fn load(directory: String, device_passphrase: Option<String>) -> Result<Self> {
-        if std::fs::canonicalize(&directory).is_ok_and(|path| DIRECTORIES.lock().contains(&path)) {
+        if Directory::of(&directory).is_some_and(|open| DIRECTORIES.lock().contains(&open)) {
             let reason = format!(
                 "this process has the profile {directory} open: use that wallet, or release it"
             );
