@@ -45,6 +45,7 @@ impl Facade {
         let mut facade = Self::default();
         for item in read("lib")? {
             if let Item::Mod(module) = item
+                && matches!(module.vis, syn::Visibility::Public(_))
                 && !has(&module.attrs, "#[cfg(")
             {
                 read(&module.ident.to_string())?.iter().for_each(|item| facade.add(item));
