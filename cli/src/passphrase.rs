@@ -9,7 +9,7 @@ use client::{RecoveryCode, credential::composed};
 use node::files::{decode, read_secret};
 use std::{
     fs::File,
-    io::{BufRead, BufReader, Write},
+    io::{BufRead, BufReader, ErrorKind, Write},
     path::Path,
 };
 use types::Secret;
@@ -145,9 +145,10 @@ fn without_line_end(text: &Secret) -> Secret {
 /// Asks without an echo. `option` names the alternative for calls without a terminal.
 pub(crate) fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
     let typed = rpassword::prompt_password(prompt).map(|text| Secret::new(text.into_bytes()));
-    typed.map_err(|error| {
-        Failure::usage(format!(
+    typed.map_err(|error| match error.kind() {
+        ErrorKind::UnexpectedEof => Failure::usage("nothing was entered, so nothing was done"),
+        _ => Failure::usage(format!(
             "there is no terminal to ask on; name a file with {option} ({error})"
-        ))
+        )),
     })
 }

@@ -133,7 +133,12 @@ fn on_a_terminal_a_put_asks_for_one_line() {
         return testkit::skip(NO_TERMINAL);
     };
 
-    put.done().shows(&["Value: "]);
+    put.done().shows(&["Value (one line): "]);
+    assert_eq!(kv(file, "get db").done().out, "new");
+
+    let pasted =
+        on_terminal(&format!("kv put db --secret-file '{file}'"), "first\nsecond\n").unwrap();
+    assert!(pasted.code == 2 && pasted.out.contains("several lines"), "{}", pasted.out);
     assert_eq!(kv(file, "get db").done().out, "new");
 }
 
@@ -148,7 +153,7 @@ fn a_leaked_file_is_replaced_by_its_name_while_another_service_goes_on() {
     run(new, &format!("wallet add-device --name shop --code-file {code} {reach}")).done();
     kv(leaked, "put db 1").done();
 
-    run(new, "wallet revoke service --reencrypt").done().shows(&["\"service\" is revoked"]);
+    run(new, "wallet revoke service --reencrypt").done().shows(&["\"service\" (", ") is revoked"]);
 
     kv(leaked, "get db").fails(1, &["revoked"]);
     run(billing, "kv put db 2").done();
@@ -158,6 +163,17 @@ fn a_leaked_file_is_replaced_by_its_name_while_another_service_goes_on() {
     let states: Vec<_> = named.map(|device| json!([device["name"], device["active"]])).collect();
     assert_eq!(json!(states), json!([["service", false], ["billing", true], ["shop", true]]));
     run(billing, "wallet history").done().shows(&["shop: "]);
+}
+
+#[test]
+fn a_new_file_names_an_earlier_device_with_the_same_name() {
+    let dev = Dev::start();
+    let ((_, code), reach) = (&create(&dev), dev.reach().join(" "));
+
+    let added =
+        kv(&dev.path("new.json"), &format!("recover --keep-all {reach} --code-file {code}"));
+
+    assert!(added.done().err.contains("has the same name"));
 }
 
 #[test]
@@ -183,6 +199,7 @@ fn a_secret_file_never_takes_the_place_of_a_profile_unnoticed() {
 
     holdfast_with(&variables[..1], ["wallet", "delete", "k"]).fails(2, &["needs a profile"]);
     holdfast_with(&variables, ["kv", "get", "k"]).fails(2, &["both set"]);
+    holdfast_with(&[("HOLDFAST_SECRET_FILE", "")], ["kv", "get", "k"]).fails(2, &["--secret-file"]);
     holdfast_with(&variables, ["kv", "get", "k", "--profile", "/other"])
         .fails(2, &["no wallet in /other"]);
 }

@@ -99,6 +99,6 @@ fn write(
     result["device"] = wallet.device().to_string().into();
     result["secret_file"] = file.path().to_string_lossy().into();
     output.result(format!("wallet {}\ndevice {}", wallet.id(), wallet.device()), &result);
-    file.announce(output);
+    file.announce(wallet, output);
     Ok(())
 }

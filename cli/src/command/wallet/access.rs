@@ -72,7 +72,8 @@ pub(super) struct NewDevice {
 impl ProfileArgs {
     /// The secret file, if the command is to use one. An option takes precedence over a variable.
     pub(crate) fn secret_file(&self) -> Result<Option<PathBuf>, Failure> {
-        let variable = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
+        // An empty variable counts too. Otherwise, a script would write to the wallet in the home directory.
+        let variable = |name| env::var_os(name).map(PathBuf::from);
         let of_variable = variable("HOLDFAST_SECRET_FILE");
         if self.secret_file.is_some() || self.profile.is_none() {
             return Ok(self.secret_file.clone().or(of_variable));

@@ -91,7 +91,8 @@ pub(super) async fn revoke(
     let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
     let paired = Vec::from_iter(exposure.approved.iter().map(name));
-    let device = quoted(&args.device);
+    // The user may have typed only the beginning of an id.
+    let device = described(wallet.devices()?.iter().filter(|device| device.id == id)).concat();
     let outcome = match changed {
         true => format!("{device} {REVOKED}, and it cannot read later changes"),
         // This command may have delivered the commit of an interrupted one.
@@ -134,8 +135,9 @@ pub(super) async fn revoke(
         wallet.devices()?.iter().filter(|other| other.active && other.has_name(&args.device))
     {
         output.warning(&format!(
-            "{} is also called {device}, and stays active; if it is the lost one, revoke it too",
-            other.id
+            "{} is also called {}, and stays active; if it is the lost one, revoke it too",
+            other.id,
+            quoted(&args.device)
         ));
     }
     warn_of_unreadable(&wallet, output);
@@ -236,7 +238,7 @@ const REVOKED: &str = "is revoked: the servers refuse it from now on";
 
 pub(super) async fn reencrypt(wallet: &SharedWallet, output: &Output) -> Result<(), Failure> {
     let records = wallet.reencrypt().await?;
-    output.result(format!("{records} records are encrypted again; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
+    output.result(format!("{records} records are encrypted again, including internal ones; the keys of revoked devices open none on the servers"), &json!({ "resealed": records }));
     Ok(())
 }
 

@@ -38,8 +38,20 @@ impl NewSecretFile {
         Ok(written.map_err(|error| FileError::new(&self.0, error))?)
     }
 
-    pub(crate) fn announce(&self, output: &Output) {
+    pub(crate) fn announce(&self, wallet: &SharedWallet, output: &Output) {
         output.text(format!("{} opens it; keep that file secret", self.0.display()));
+
+        let devices = wallet.devices().unwrap_or_default();
+        let this = devices.iter().find(|device| device.this);
+        let Some(name) = this.and_then(|device| device.name.as_ref()) else { return };
+        for other in
+            devices.iter().filter(|other| other.active && !other.this && other.has_name(name))
+        {
+            output.warning(&format!(
+                "the earlier device {} has the same name; `wallet revoke` needs that id to revoke it",
+                other.id
+            ));
+        }
     }
 
     fn draft(&self, bytes: &[u8]) -> std::io::Result<Draft> {

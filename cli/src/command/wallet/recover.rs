@@ -130,7 +130,7 @@ pub(super) async fn add_device(
     }
     warn_if_restored(&wallet, output);
     show(&wallet, &report, &args.limits, |_| true, output)?;
-    file.inspect(|file| file.announce(output));
+    file.inspect(|file| file.announce(&wallet, output));
     Ok(())
 }
 
@@ -139,6 +139,7 @@ pub(super) async fn run(
     args: RecoverArgs,
     output: &Output,
 ) -> Result<(), Failure> {
+    let location = profile.location()?;
     let hint = region_hint(profile)?;
     // A code that was typed proves a terminal. With a code file, check for one.
     let file = args.code_file.as_deref().or(args.recovery_passphrase_file.as_deref());
@@ -150,7 +151,6 @@ pub(super) async fn run(
         keep: Keep::None,
         wallet: args.wallet,
     };
-    let location = profile.location()?;
     let cluster = profile.connect()?;
     let secret = typed.open(&cluster).await.map_err(&hint)?;
     let recovery = match &secret {
