@@ -91,8 +91,9 @@ pub(super) async fn revoke(
     let exposure = wallet.exposure(id)?;
     let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
     let paired = Vec::from_iter(exposure.approved.iter().map(name));
-    // The user may have typed only the beginning of an id.
-    let device = described(wallet.devices()?.iter().filter(|device| device.id == id)).concat();
+    // The user may have typed only the beginning of an id. The local copy may lack a device that was added lately.
+    let known = described(wallet.devices()?.iter().filter(|device| device.id == id)).pop();
+    let device = known.unwrap_or_else(|| id.to_string());
     let outcome = match changed {
         true => format!("{device} {REVOKED}, and it cannot read later changes"),
         // This command may have delivered the commit of an interrupted one.
