@@ -8,7 +8,12 @@ use clap::{
     Arg, ArgAction, Command, Parser,
     error::{ContextKind, ContextValue, ErrorKind},
 };
+use client::{RecoveryCode, RevokerCode};
+use std::env;
 
+/// The beginnings of JSON, of PEM, and of a token or credential.
+const CONTENT_STARTS: [&str; 3] = ["{", "-----BEGIN", "eyJ"];
+const SECRET_LEN_MIN: usize = 8;
 const HIDDEN: &str = "***";
 const TIP: &str = "quote a value with spaces, and put `--` before a value that begins with a dash";
 
@@ -44,6 +49,41 @@ fn is_put_of_a_flag(program: Command) -> bool {
         Ok(_) => true,
         Err(error) => error.use_stderr() && error.kind() != ErrorKind::MissingRequiredArgument,
     }
+}
+
+/// Hides the arguments that look like secrets in the message of a failure. Such a message names a path or an endpoint,
+/// in whose place a script may have passed a file's content.
+pub(crate) fn hide_secrets(mut message: String) -> String {
+    for argument in env::args_os().skip(1) {
+        let argument = argument.to_string_lossy();
+        let option = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
+        let value = option.map_or(&*argument, |(_, value)| value);
+        for secret in secrets_in(value) {
+            message = message.replace(secret, HIDDEN);
+        }
+    }
+    message
+}
+
+fn secrets_in(argument: &str) -> Vec<&str> {
+    let is_code = RecoveryCode::parse(argument).is_ok() || RevokerCode::parse(argument).is_ok();
+    let is_content =
+        argument.contains('\n') || CONTENT_STARTS.iter().any(|start| argument.starts_with(start));
+    if is_code || is_content {
+        // Messages change the ends of lines. A short line, such as a brace, would also match other text.
+        return argument
+            .lines()
+            .map(str::trim)
+            .filter(|line| line.len() >= SECRET_LEN_MIN)
+            .collect();
+    }
+    argument.split(',').filter_map(user_and_password).collect()
+}
+
+fn user_and_password(url: &str) -> Option<&str> {
+    let (_, rest) = url.split_once("://")?;
+    let (user, _) = rest.rsplit_once('@')?;
+    user.contains(':').then_some(user)
 }
 
 fn hide_typed_text(mut error: clap::Error) -> clap::Error {

@@ -1,6 +1,7 @@
 //! Writes results and notes: text for people, or one JSON object per line for programs.
 
 use crate::{
+    arguments::hide_secrets,
     escape::{escape_controls, unescape_marks},
     failure::Failure,
 };
@@ -116,7 +117,8 @@ impl Output {
 
     /// Reports a failure, unless that has already happened, and returns its exit code.
     pub(crate) fn failure(&self, failure: &Failure) -> u8 {
-        let (message, exit) = (unescape_marks(&failure.message()), failure.exit_code());
+        let (message, exit) =
+            (unescape_marks(&hide_secrets(failure.message())), failure.exit_code());
         match (failure.is_reported, self.json) {
             (true, _) => {}
             (false, true) => self.note(json!({ "error": message, "exit": exit })),

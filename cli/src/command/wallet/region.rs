@@ -43,8 +43,15 @@ impl RegionArgs {
     /// The regions of the file, if there is one.
     pub(super) fn all(&self) -> Result<Option<Regions>, Failure> {
         let Some(path) = &self.regions else { return Ok(None) };
-        let file: File =
-            toml::from_str(&read_text(path)?).map_err(|error| FileError::new(path, error))?;
+        let text = read_text(path)?;
+        // The whole error would quote a line, and the user may have named the file of a secret.
+        let file: File = toml::from_str(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            FileError::new(
+                path,
+                format!("line {}: {}", before.split('\n').count(), error.message()),
+            )
+        })?;
         let mut regions = Vec::new();
         for Entry { name, id, endpoints, ca } in file.region {
             let ca_pem = ca.map(|ca| read_ca(&path.with_file_name("").join(ca))).transpose()?;
