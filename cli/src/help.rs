@@ -18,7 +18,10 @@ const WALLET: &[Group] = &[
     ("Use credentials", &["receive", "import", "present", "status", "renew", "transactions"]),
     ("Manage records", &["list", "get", "put", "set", "delete", "export", "policy", "scope"]),
     ("Sync with other devices", &["push", "pull", "watch", "settle", "undo"]),
-    ("Add and revoke devices", &["devices", "join", "pair", "add-device", "revoke", "reencrypt"]),
+    (
+        "Add and revoke devices",
+        &["devices", "join", "pair", "add-device", "add-reader", "revoke", "reencrypt"],
+    ),
     ("Recover after a loss", &["recover", "restore", "set-passphrase", "new-code"]),
     ("Check and repair what the servers hold", &["history", "compare", "heal", "unreadable"]),
     ("Move or erase a wallet", &["export-wallet", "import-wallet", "erase", "certificate"]),

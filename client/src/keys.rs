@@ -102,6 +102,13 @@ impl Keys {
         Ok(Self::software(keys, bytes))
     }
 
+    /// Generates the keys of a reader, with [`Protection::FileMode`].
+    pub(crate) fn generate_reader() -> Result<Self> {
+        let keys = DeviceKeys::generate_reader(&mut rng());
+        let bytes = encode(&keys, &Protection::FileMode)?;
+        Ok(Self::software(keys, bytes))
+    }
+
     /// Opens a key file. `path` names it in errors.
     pub(crate) fn open(file: &[u8], protection: &Protection, path: &Path) -> Result<Self> {
         let damaged = || {

@@ -66,6 +66,8 @@ pub enum ServiceError {
     Unimplemented,
     #[error("no active member of a wallet held here signed this; check wallet, device and cluster")]
     Denied,
+    #[error("a reader can change nothing; use a device of the wallet")]
+    ReadOnly,
     #[error("the challenge is expired, used, or not of this cluster; ask for a new one")]
     Challenge,
     #[error("{0}; open a new session")]
@@ -207,6 +209,7 @@ impl ServiceError {
             Self::TooLarge(_) => Code::TooLarge,
             Self::Unimplemented => Code::Unimplemented,
             Self::Denied => Code::Denied,
+            Self::ReadOnly => Code::NotAuthorised,
             Self::Challenge | Self::OtherIssuer(_) => Code::Challenge,
             Self::Session(_) => Code::Session,
             Self::Proof(_) => Code::Proof,

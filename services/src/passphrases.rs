@@ -22,6 +22,7 @@ use crate::admission::limits::RequestLimits;
 use crate::admission::recoveries::RecoveryRate;
 use crate::clock::sleep_to_multiple;
 use crate::context::Context;
+use crate::context::members::check_writer;
 use crate::error::{Result, ServiceError};
 use crate::keys::register_ids::{passphrase_owner, passphrase_record};
 use crate::registers::{Loaded, Registers, register_id};
@@ -79,6 +80,7 @@ impl Passphrases {
         request: &PassphraseRequest,
     ) -> Result<PassphraseReply> {
         let (locator, ticket) = self.open_ticket(REGISTRATION, request)?;
+        check_writer(self.cx.members_of(session.wallet).await?, session.member)?;
         let value =
             Attempts::new(Verifier(ticket).complete(&request.message).map_err(invalid)?).encode();
         let record = (passphrase_record(locator), value.expose());

@@ -11,7 +11,7 @@ use store::rows::{Register, Retention};
 use types::{GroupId, RegisterId, Secret};
 
 use crate::context::Context;
-use crate::context::members::check_reader;
+use crate::context::members::check_writer;
 use crate::error::{Code, Result, ServiceError};
 use crate::keys::Keys;
 pub(crate) use crate::keys::register_ids::{IN_CLEAR, register_id};
@@ -128,7 +128,7 @@ impl Registers {
         subject: &[u8; 16],
         limit: usize,
     ) -> Result<()> {
-        check_reader(self.cx.members_of(session.wallet).await?, session.member)?;
+        check_writer(self.cx.members_of(session.wallet).await?, session.member)?;
         self.count(session.wallet.as_bytes(), what, subject, limit).await
     }
 

@@ -22,18 +22,20 @@
 //! | layers, lists of chunks, unfinished backups | [`crate::backup`] | `tests/formats/v011_layers.hex` |
 //! | expiry of histories, forgotten wallets | [`crate::command`], [`crate::rows`] | `tests/formats/v012_expiry.hex` |
 //! | summaries of wallets | [`crate::command`], [`crate::rows`] | `tests/formats/v013_summaries.hex` |
+//! | readers among the members | [`crate::command`], [`crate::rows`] | `tests/formats/v014_readers.hex` |
 //!
 //! Values and commands begin with their version. A release reads every version from [`OLDEST`] to [`CURRENT`]
 //! and writes the lowest one that holds the value. A new field needs a new version, and a new command or table a new level, each with its
 //! own frozen file; existing frozen files are never edited. A new command is proposed only once every node of the cluster
 //! can read it.
 
-use types::{Envelope, WrappedKey, layout::Reader, padding::PADDED_STEP};
+use types::{Envelope, Membership, WrappedKey, layout::Reader, padding::PADDED_STEP};
 
+use crate::codec;
 use crate::command::{Command, SystemCommand, WalletStep};
 use crate::journal::MembershipDelta;
 use crate::keys::Key;
-use crate::rows::{ArchiveNote, Register, WalletRow, decode_membership};
+use crate::rows::{ArchiveNote, MinMembershipRow, Register, WalletRow, decode_membership};
 use crate::snapshot::format::read_rows;
 
 /// The format level of a new cluster.
@@ -66,9 +68,11 @@ pub const LAYER_LEVEL: u8 = 11;
 pub const EXPIRY_LEVEL: u8 = 12;
 /// From this level on, a push leaves a summary in its wallet's row.
 pub const SUMMARY_LEVEL: u8 = 13;
+/// From this level on, a wallet may have readers. It adds no rows and no commands.
+pub const READER_LEVEL: u8 = 14;
 
 /// The newest format level that this release knows. It reads and writes all formats up to this level.
-pub const LEVEL: u8 = SUMMARY_LEVEL;
+pub const LEVEL: u8 = READER_LEVEL;
 
 /// The format levels that a program knows. A cluster begins a level when all its nodes run programs that know
 /// it, and never goes back. Commands that need a level are not proposed before.
@@ -86,6 +90,14 @@ impl Levels {
 
 fn since(command: &Command) -> u8 {
     match command {
+        Command::Push(push)
+        | Command::DescribedPush(push, _)
+        | Command::AdmittedPush(push, _)
+        | Command::SummarizedPush(push, _)
+            if push.membership.as_ref().is_some_and(Membership::has_had_reader) =>
+        {
+            READER_LEVEL
+        }
         Command::Push(push) if push.records.iter().any(|record| is_large(record.size as usize)) => {
             REGISTER_LEVEL
         }
@@ -116,6 +128,17 @@ pub fn level_of(command: &SystemCommand) -> u8 {
         Ok(Key::Membership(_)) if decode_membership(value).is_ok_and(|row| row.is_forgotten()) => {
             EXPIRY_LEVEL
         }
+        Ok(Key::Membership(_))
+            if decode_membership(value).is_ok_and(|row| row.has_had_reader()) =>
+        {
+            READER_LEVEL
+        }
+        Ok(Key::MinMembership(_))
+            if codec::decode::<MinMembershipRow>(value)
+                .is_ok_and(|row| row.membership.has_had_reader()) =>
+        {
+            READER_LEVEL
+        }
         Ok(Key::Wallet(_)) if value.first() == Some(&WalletRow::SUMMARY_VERSION) => SUMMARY_LEVEL,
         Ok(Key::JournalStart) => RECOVERABLE_LEVEL,
         Ok(Key::Body(..)) if is_large(value.len()) => REGISTER_LEVEL,
@@ -125,6 +148,9 @@ pub fn level_of(command: &SystemCommand) -> u8 {
     let is_new =
         |delta: &MembershipDelta| delta.is_erasure() || WrappedKey::has_parts(&delta.data_key);
     match command {
+        RestoreDeltas { deltas, .. } if deltas.iter().any(|of| of.membership.has_had_reader()) => {
+            READER_LEVEL
+        }
         SetRetention(_)
         | Expiry(_)
         | UseProposerTime

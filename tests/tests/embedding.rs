@@ -7,6 +7,7 @@ mod keys;
 mod origins;
 mod packages;
 mod public_certificate;
+mod readers;
 mod released;
 mod replicas;
 mod spans;

@@ -2,6 +2,7 @@
 
 mod access;
 mod account;
+mod add_reader;
 mod attester;
 mod batches;
 pub(super) mod create;
@@ -136,6 +137,8 @@ enum WalletCommand {
     Unreadable(unreadable::UnreadableArgs),
     /// Add this device, or a new secret file, to a wallet with the recovery code. No other device is revoked.
     AddDevice(recover::AddDeviceArgs),
+    /// Write a secret file that can read the wallet, and can change nothing.
+    AddReader(add_reader::AddReaderArgs),
     /// Get a wallet back after a loss, with the recovery code or the recovery passphrase. The other devices are revoked.
     Recover(recover::RecoverArgs),
     /// Open a session for other tools, such as curl.
@@ -208,6 +211,9 @@ async fn run_command(
         WalletCommand::Devices => devices::list(profile, output).await,
         WalletCommand::Revoke(args) => devices::revoke(profile, args, output).await,
         WalletCommand::AddDevice(args) => recover::add_device(profile, args, output).await,
+        WalletCommand::AddReader(args) => {
+            add_reader::run(&profile.open_device().await?, args, output).await
+        }
         WalletCommand::Recover(args) => recover::run(profile, args, output).await,
         WalletCommand::Session(args) => session::run(profile, args, output).await,
         WalletCommand::Import(args) => profile.change(import::run, &args, output).await,

@@ -91,6 +91,7 @@ fn a_secret_file_works_as_kubernetes_mounts_it_until_a_recovery_replaces_it() {
     kv(mounted, "put k 1").done();
     let recovered = kv(new, &format!("recover {reach} --code-file {code}")).done();
 
+    assert!(recovered.err.starts_with("revoking \"service\" ("), "{}", recovered.err);
     assert!(recovered.err.contains("the recovery revoked \"service\" ("), "{}", recovered.err);
     assert_eq!(kv(new, "get k").done().out, "1");
     kv(mounted, "get k").fails(1, &["revoked"]);
@@ -202,4 +203,29 @@ fn a_secret_file_never_takes_the_place_of_a_profile_unnoticed() {
     holdfast_with(&[("HOLDFAST_SECRET_FILE", "")], ["kv", "get", "k"]).fails(2, &["--secret-file"]);
     holdfast_with(&variables, ["kv", "get", "k", "--profile", "/other"])
         .fails(2, &["no wallet in /other"]);
+}
+
+#[test]
+fn a_reader_is_added_after_a_warning_and_reads_until_it_is_revoked_by_its_name() {
+    let dev = Dev::start();
+    let ((owner, _), reader) = (&create(&dev), &dev.path("reader.json"));
+    let wallet = |file: &str, args: &str| {
+        holdfast(["wallet", "--secret-file", file].into_iter().chain(args.split(' ')))
+    };
+    kv(owner, "put db 1").done();
+
+    let added = wallet(owner, &format!("add-reader --name reports --out {reader} --yes")).done();
+
+    assert!(added.err.contains("before version 0.1.5 cannot open"), "{}", added.err);
+    assert_eq!(kv(reader, "get db").done().out, "1");
+    kv(reader, "list").done().shows(&["db"]);
+    for change in
+        [kv(reader, "put db 2"), kv(reader, "delete db"), wallet(reader, "revoke service")]
+    {
+        change.fails(2, &["this is a reader"]);
+    }
+    wallet(owner, "devices").done().shows(&["reader        active                reports"]);
+    wallet(owner, "history").done().shows(&["add reader "]);
+    wallet(owner, "revoke reports").done();
+    kv(reader, "get db").fails(1, &["revoked"]);
 }

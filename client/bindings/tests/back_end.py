@@ -37,6 +37,17 @@ class Service(Test):
             event = next(watch)
             self.assertEqual((event.kind, event.name), (holdfast.KeyValueEventKind.DELETED, "p/a"))
 
+    def test_a_reader_gets_lists_and_watches_but_does_not_write(self):
+        owner = create(cluster)[0]
+        owner.key_value().put("a", b"1")
+        reader = cluster.load(owner.add_reader("reports"), holdfast.Protection.file_mode()).key_value()
+
+        self.assertEqual((reader.get("a").value, [entry.name for entry in reader.entries("")]), (b"1", ["a"]))
+        with reader.watch("") as watch:
+            self.assertEqual(next(watch).name, "a")
+        with self.assertRaisesRegex(holdfast.HoldfastError, "is a reader"):
+            reader.put("a", b"2")
+
     def test_instances_share_the_wallet_of_a_user(self):
         table, options = Table(), holdfast.UsersOptions(key=bytes(32))
         users = cluster.users(table, options)

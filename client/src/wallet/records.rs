@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use types::{HeadHash, MemberId, RecordId, SignedLink, WalletId};
+use types::{HeadHash, MemberId, RecordId, Right, SignedLink, WalletId};
 
 use crate::error::{Result, Usage};
 use crate::local::{Known, Local};
@@ -34,6 +34,9 @@ pub(super) mod unconfirmed;
 mod withdrawal;
 
 const UNFINISHED: Usage = Usage::Unfinished("the creation or recovery of a wallet");
+const READ_ONLY: Usage = Usage::Invalid(
+    "this is a reader, which can change nothing: use the secret file or the profile of a device",
+);
 
 /// One call's view of the local copy. Clones share the rows, and each has its own head.
 #[derive(Clone)]
@@ -107,6 +110,15 @@ impl Records {
     /// Whether the known head lists this device, as an active or a revoked member.
     pub(crate) fn is_member(&self) -> bool {
         self.known_if_any().is_some_and(|known| known.membership.member(&self.device).is_some())
+    }
+
+    /// Fails on a reader, before it stores or sends a change that the cluster would refuse.
+    pub(crate) fn check_may_commit(&self) -> Result<()> {
+        let own = self.known_if_any().and_then(|known| known.membership.member(&self.device));
+        match own.is_none_or(|own| own.member.may(Right::SignHead)) {
+            true => Ok(()),
+            false => Err(READ_ONLY.into()),
+        }
     }
 
     /// Takes over the head of the local copy. Returns whether it has moved.

@@ -5,7 +5,7 @@
 //! content = "HFdk" ‖ fmt 01 ‖ suite u16 ‖ sign scalar 32 ‖ seal scalar 32 ‖ local copy key 32
 //! ```
 //!
-//! The caller reads and writes the file and sets its mode.
+//! The keys of a reader begin with "HFrk" instead. The caller reads and writes the file and sets its mode.
 
 use rand::CryptoRng;
 use types::layout::{Reader, Writer};
@@ -22,6 +22,7 @@ use crate::passphrase::Stretched;
 use crate::secret::Secret32;
 
 const MAGIC: &[u8; 4] = b"HFdk";
+const READER_MAGIC: &[u8; 4] = b"HFrk";
 const LABEL: &[u8] = b"device";
 const KEY_LABEL: &[u8] = b"device keys";
 const CONTENT_LEN: usize = 4 + 1 + 2 + 3 * 32;
@@ -38,6 +39,14 @@ impl DeviceKeys {
     /// Generates new keys.
     pub fn generate(rng: &mut dyn CryptoRng) -> Self {
         Self { member: SoftwareMember::generate_device(rng), local: LocalKey::generate(rng) }
+    }
+
+    /// Generates the keys of a [reader](Member::reader).
+    pub fn generate_reader(rng: &mut dyn CryptoRng) -> Self {
+        Self {
+            member: SoftwareMember::generate(rng, Member::reader),
+            local: LocalKey::generate(rng),
+        }
     }
 
     /// Encrypts the keys with a passphrase. `cost` determines the duration.
@@ -81,7 +90,8 @@ impl DeviceKeys {
     pub fn to_plain(&self) -> Secret {
         let (sign, encryption) = self.member.scalars();
         let encryption = encryption.expect("a device has an encryption key");
-        let writer = Writer::with_capacity(CONTENT_LEN).opening(MAGIC, Suite::P256);
+        let magic = if self.member.member().is_reader() { READER_MAGIC } else { MAGIC };
+        let writer = Writer::with_capacity(CONTENT_LEN).opening(magic, Suite::P256);
         let writer = writer.bytes(sign.expose()).bytes(encryption.expose());
         Secret::new(writer.bytes(self.local.key().expose()).finish())
     }
@@ -92,12 +102,14 @@ impl DeviceKeys {
     /// [`CryptoError::Format`] or [`CryptoError::BadKey`] if the bytes are invalid.
     pub fn from_plain(plain: &Secret) -> Result<Self, CryptoError> {
         let mut reader = Reader::new("device keys", plain.expose());
-        reader.opening(MAGIC)?;
+        let is_reader = plain.expose().starts_with(READER_MAGIC);
+        reader.opening(if is_reader { READER_MAGIC } else { MAGIC })?;
+        let describe = if is_reader { Member::reader } else { Member::device };
         let mut key = || reader.array("key").map(Secret32::new);
         let (sign, encryption, local) = (key()?, key()?, key()?);
         reader.finish()?;
         Ok(Self {
-            member: SoftwareMember::with_keys(sign, encryption, Member::device)?,
+            member: SoftwareMember::with_keys(sign, encryption, describe)?,
             local: LocalKey::from_key(local),
         })
     }

@@ -64,10 +64,17 @@ struct EncryptionKey {
 impl SoftwareMember {
     /// Generates a new device.
     pub fn generate_device(rng: &mut dyn CryptoRng) -> Self {
+        Self::generate(rng, Member::device)
+    }
+
+    pub(crate) fn generate(
+        rng: &mut dyn CryptoRng,
+        describe: fn(PublicKey, PublicKey) -> Result<Member, FormatError>,
+    ) -> Self {
         loop {
             // One in 2^32 draws is not below the order of the group and is repeated.
             let (sign, encryption) = (Secret32::random(rng), Secret32::random(rng));
-            if let Ok(device) = Self::with_keys(sign, encryption, Member::device) {
+            if let Ok(device) = Self::with_keys(sign, encryption, describe) {
                 return device;
             }
         }

@@ -13,7 +13,7 @@ use types::head::HEAD_TAG;
 use types::link::LINK_TAG;
 use types::{
     Challenge, ChallengeUse, Head, Link, LinkPayload, Member, MemberId, MemberKind,
-    MemberSignature, Membership, SignedHead, SignedLink,
+    MemberSignature, Membership, Right, SignedHead, SignedLink,
 };
 
 use crate::error::CryptoError;
@@ -26,7 +26,7 @@ use crate::member_keys::{MemberKeys, check_member};
 pub enum SignatureRefused {
     #[error("{0} is not a member of the wallet")]
     NotAMember(MemberId),
-    #[error("{0} is no longer a member of the wallet")]
+    #[error("{0} is no longer a member of the wallet, or is only a reader")]
     Revoked(MemberId),
     /// The signature is not by this member over these bytes, or has the refused high `s`.
     #[error("the signature of member {0} does not verify")]
@@ -94,7 +94,8 @@ pub fn sign_head(
     Ok(SignedHead::new(head, MemberSignature { member: keys.id(), signature })?)
 }
 
-/// Verifies a head's signature. `after` is the membership after the links of its commit.
+/// Verifies a head's signature. `after` is the membership after the links of its commit. A reader counts as
+/// [`SignatureRefused::Revoked`].
 ///
 /// # Errors
 /// [`SignatureRefused`].
@@ -103,7 +104,7 @@ pub fn verify_head(after: &Membership, head: &SignedHead) -> Result<(), Signatur
     let state = after.member(&id).ok_or(SignatureRefused::NotAMember(id))?;
     verify(&state.member, &signed_message(HEAD_TAG, &head.bytes()), head.signature())?;
     // Only the holder of the key learns that it was revoked.
-    if after.active(&id).is_some() { Ok(()) } else { Err(SignatureRefused::Revoked(id)) }
+    if after.allows(&id, Right::SignHead) { Ok(()) } else { Err(SignatureRefused::Revoked(id)) }
 }
 
 /// Signs a challenge. The caller must check first that this member should answer it.

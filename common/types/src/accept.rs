@@ -13,7 +13,7 @@ use crate::commit::{CheckedCommit, Commit, CommitError, RecordHeader};
 use crate::head::Head;
 use crate::ids::{HeadHash, RecordId};
 use crate::link::LinkPayload;
-use crate::member::MemberKind;
+use crate::member::Right;
 use crate::membership::{LinkRefused, Membership};
 use crate::rejection::Rejection;
 use crate::root::Entries;
@@ -236,10 +236,12 @@ fn check_head(
     if head.suite < membership.min_suite() {
         return Err(CommitRefused::SuiteTooLow);
     }
-    let signer = membership.active(&head.signer).ok_or(Rejection::MemberInactive)?;
+    if !membership.allows(&head.signer, Right::SignHead) {
+        return Err(Rejection::MemberInactive.into());
+    }
     let erases = commit.links.iter().any(|link| link.link().payload == LinkPayload::Erase);
     // Such a head must keep the root of the previous head, so the previous head must be known.
-    let leaves_root = signer.member.kind() != MemberKind::Device || erases;
+    let leaves_root = !membership.allows(&head.signer, Right::ChangeRecords) || erases;
     let before =
         stored.map(|stored| stored.head.root).or(is_restored.then(|| Entries::EMPTY.root()));
     if leaves_root && (commit.is_healing() || before != Some(head.root)) {

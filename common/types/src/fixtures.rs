@@ -46,6 +46,11 @@ pub(crate) fn device(number: u64) -> Member {
     member(MemberKind::Device, number)
 }
 
+/// A reader.
+pub(crate) fn reader() -> Member {
+    Member::reader(key(5), key(5 + (1 << 32))).unwrap()
+}
+
 /// Id of the first device.
 pub(crate) fn phone() -> MemberId {
     device(1).id()

@@ -15,7 +15,7 @@ use crate::head::{Head, SignedHead};
 use crate::ids::{HeadHash, LinkHash, RecordId};
 use crate::layout::FormatError;
 use crate::link::{LinkPayload, SignedLink};
-use crate::member::MemberKind;
+use crate::member::Right;
 use crate::membership::{LinkRefused, Membership};
 use crate::outline;
 use crate::root::{Entries, Entry};
@@ -89,7 +89,7 @@ pub enum FollowRefused {
     Links,
     #[error("forged membership: the wallet has no key yet")]
     NoWalletKey,
-    #[error("forged head: head {seq} is signed by a member that was not active")]
+    #[error("forged head: head {seq} is signed by a member that was not active, or by a reader")]
     SignerInactive { seq: u64 },
     #[error("downgrade: the suite is below the lowest that this wallet still admits")]
     SuiteTooLow,
@@ -193,7 +193,7 @@ fn check_head(pulled: &Pulled, membership: &Membership) -> Result<(), FollowRefu
         Err(FollowRefused::NoWalletKey)
     } else if head.suite < membership.min_suite() {
         Err(FollowRefused::SuiteTooLow)
-    } else if membership.active(&head.signer).is_none() {
+    } else if !membership.allows(&head.signer, Right::SignHead) {
         Err(FollowRefused::SignerInactive { seq: head.seq })
     } else {
         Ok(())
@@ -282,10 +282,11 @@ fn check_trail(
 }
 
 fn signed_by_device(head: &Head, membership: &Membership) -> Result<bool, FollowRefused> {
-    let signer =
-        membership.member(&head.signer).filter(|signer| signer.is_active_after(head.links));
+    let signer = membership
+        .member(&head.signer)
+        .filter(|signer| signer.is_active_after(head.links) && signer.member.may(Right::SignHead));
     let signer = signer.ok_or(FollowRefused::SignerInactive { seq: head.seq })?;
-    Ok(signer.member.kind() == MemberKind::Device)
+    Ok(signer.member.may(Right::ChangeRecords))
 }
 
 /// Hash of the last of the first `links` links, if the pull contains it or if it is the last held link.

@@ -68,7 +68,7 @@ pub use ids::{
 pub use key_grant::KeyGrant;
 pub use layout::{FormatError, Problem};
 pub use link::{Add, Genesis, Link, LinkKind, LinkPayload, Revoke, Rotate, SignedLink};
-pub use member::{Member, MemberKind, PublicKey};
+pub use member::{Member, MemberKind, PublicKey, Right};
 pub use membership::{LinkRefused, MemberState, Membership};
 pub use node::{NodeInfo, NodeState, Role, zero_loss};
 pub use rejection::Rejection;

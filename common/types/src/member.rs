@@ -6,6 +6,8 @@
 //!
 //! A member has one signing key and one different encryption key. A revoker has no encryption key. Device names are
 //! stored in an encrypted record. `crypto` checks that the keys are points on the curve.
+//!
+//! A reader is a device without any [`Right`]. It has its own number in `kind`, which earlier versions refuse.
 
 use std::fmt;
 
@@ -15,6 +17,8 @@ use crate::ids::{Locator, MemberId};
 use crate::layout::{FormatError, Reader, Writer, kinds};
 use crate::serial::serde_by_bytes;
 
+/// The frozen vectors use 5 as a kind that no version knows.
+const KIND_READER: u8 = 6;
 const USE_SIGN: u8 = 1;
 const USE_ENCRYPT: u8 = 2;
 const ALG_ES256: u16 = 0x0001;
@@ -73,10 +77,35 @@ kinds! {
     }
 }
 
+/// A change of a wallet that only some members may sign. Reading needs no right.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Right {
+    /// Sign a head, and so make any commit.
+    SignHead,
+    /// Sign a head with other records than the head before it.
+    ChangeRecords,
+    /// Replace the wallet key.
+    Rotate,
+    /// Raise the minimum suite.
+    RaiseSuite,
+    /// Add a device or a reader.
+    AddDevice,
+    /// Revoke another device or a reader.
+    RevokeDevice,
+    /// Add a recovery code to a wallet that has never had one.
+    AddFirstCode,
+    /// Add a further recovery code.
+    AddCode,
+    /// Erase the wallet, and add or revoke any other member.
+    Own,
+}
+
 /// Member as described in a link. Its keys never change: a new key makes a new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Member {
     kind: MemberKind,
+    is_reader: bool,
     sign: PublicKey,
     encryption: Option<PublicKey>,
     locator: Option<Locator>,
@@ -93,6 +122,11 @@ impl Member {
     /// If both keys are equal. This holds for every constructor with two keys.
     pub fn device(sign: PublicKey, encryption: PublicKey) -> Result<Self, FormatError> {
         Self::with_keys(MemberKind::Device, sign, encryption, None, None)
+    }
+
+    /// Creates a reader: a device that gets the wallet key, and may change nothing.
+    pub fn reader(sign: PublicKey, encryption: PublicKey) -> Result<Self, FormatError> {
+        Ok(Self { is_reader: true, ..Self::device(sign, encryption)? })
     }
 
     /// Creates a recovery code.
@@ -118,6 +152,7 @@ impl Member {
     pub const fn revoker(sign: PublicKey, locator: Locator) -> Self {
         Self {
             kind: MemberKind::Revoker,
+            is_reader: false,
             sign,
             encryption: None,
             locator: Some(locator),
@@ -133,12 +168,33 @@ impl Member {
         cost: Option<Argon2Cost>,
     ) -> Result<Self, FormatError> {
         check_keys_differ(&Reader::new("member", &[]), &sign, &encryption)?;
-        Ok(Self { kind, sign, encryption: Some(encryption), locator, cost })
+        Ok(Self { kind, is_reader: false, sign, encryption: Some(encryption), locator, cost })
     }
 
     /// Kind of the member.
     pub const fn kind(&self) -> MemberKind {
         self.kind
+    }
+
+    /// Whether the member is a reader. Its [kind](Self::kind) is that of a device.
+    pub const fn is_reader(&self) -> bool {
+        self.is_reader
+    }
+
+    /// Whether the member has this right while it is active. Nodes and devices decide by this function alone.
+    ///
+    /// The signatures of two devices do not replace a recovery code, because one device can add the other.
+    pub const fn may(&self, right: Right) -> bool {
+        use Right::*;
+        match self.kind {
+            MemberKind::Device if self.is_reader => false,
+            MemberKind::Device => !matches!(right, AddCode | Own),
+            MemberKind::RecoveryCode => !matches!(right, ChangeRecords),
+            MemberKind::Passphrase => {
+                matches!(right, SignHead | Rotate | AddDevice | AddFirstCode | AddCode)
+            }
+            MemberKind::Revoker => matches!(right, SignHead | RevokeDevice),
+        }
     }
 
     /// Key that verifies the member's signatures.
@@ -174,7 +230,8 @@ impl Member {
 
     /// Encodes the member.
     pub fn encode(&self) -> Vec<u8> {
-        let mut writer = Writer::with_capacity(Self::LEN_MAX).u8(self.kind as u8).u8(0);
+        let kind = if self.is_reader { KIND_READER } else { self.kind as u8 };
+        let mut writer = Writer::with_capacity(Self::LEN_MAX).u8(kind).u8(0);
         writer = writer.u8(if self.encryption.is_some() { 2 } else { 1 });
         writer = write_key(writer, USE_SIGN, ALG_ES256, &self.sign);
         if let Some(encryption) = &self.encryption {
@@ -197,7 +254,7 @@ impl Member {
 
     /// Parses a member. Other bytes may follow.
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        let kind = MemberKind::read(reader)?;
+        let (kind, is_reader) = read_kind(reader)?;
         let flags = reader.u8("flags")?;
         reader.require(flags == 0, "flags", "0")?;
         let count = reader.u8("number of keys")?;
@@ -220,11 +277,21 @@ impl Member {
         if kind == MemberKind::Passphrase {
             cost = Some(Argon2Cost::read(reader)?);
         }
-        Ok(Self { kind, sign, encryption, locator, cost })
+        Ok(Self { kind, is_reader, sign, encryption, locator, cost })
     }
 }
 
 serde_by_bytes!(Member, "member", encode, Member::parse);
+
+/// Returns the kind, and whether the member is a reader.
+fn read_kind(reader: &mut Reader<'_>) -> Result<(MemberKind, bool), FormatError> {
+    let mut after_kind = reader.clone();
+    if after_kind.u8("member kind")? != KIND_READER {
+        return Ok((MemberKind::read(reader)?, false));
+    }
+    *reader = after_kind;
+    Ok((MemberKind::Device, true))
+}
 
 /// Length of the extension: a locator, and the Argon2id parameters of a passphrase.
 const fn ext_len(kind: MemberKind) -> u16 {

@@ -12,7 +12,7 @@ use crate::envelope::Envelope;
 use crate::ids::{LinkHash, Locator, MemberId, WalletId};
 use crate::limits::GRANTEES_MAX;
 use crate::link::{Add, Genesis, Link, LinkPayload, Revoke, Rotate, SignedLink};
-use crate::member::{Member, MemberKind};
+use crate::member::{Member, MemberKind, Right};
 use crate::suite::Suite;
 
 mod refused;
@@ -193,42 +193,38 @@ impl Membership {
         Ok(())
     }
 
-    /// Checks which kind of member may sign which change (docs/internals/formats.md, Link):
-    ///
-    /// | signer | may |
-    /// |---|---|
-    /// | device | Rotate, MinSuite, Add(device), Revoke(device, not itself); Add(recovery code) if it is the first |
-    /// | passphrase | Rotate, Add(device), Add(recovery code) |
-    /// | revoker | Revoke(device) |
-    /// | recovery code | everything; no other kind may sign Erase and the remaining Adds and Revokes |
-    ///
-    /// The signatures of two devices do not replace a recovery code, because one device can add the other.
     fn check_authority(
         &self,
         signer: &MemberState,
         payload: &LinkPayload,
     ) -> Result<(), LinkRefused> {
-        use MemberKind::{Device, Passphrase, RecoveryCode, Revoker};
-        let kind = signer.member.kind();
-        let allowed = match (kind, payload) {
-            (RecoveryCode, _)
-            | (Device, LinkPayload::Rotate(_) | LinkPayload::MinSuite(_))
-            | (Passphrase, LinkPayload::Rotate(_)) => true,
-            (Device, LinkPayload::Add(add)) if add.member.kind() == RecoveryCode => {
-                self.members.iter().all(|state| state.member.kind() != RecoveryCode)
+        match signer.member.may(self.right_for(signer.id, payload)) {
+            true => Ok(()),
+            false => {
+                Err(LinkRefused::NotAllowed { signer: signer.member.kind(), link: payload.kind() })
             }
-            (Device, LinkPayload::Add(add)) => add.member.kind() == Device,
-            (Passphrase, LinkPayload::Add(add)) => {
-                matches!(add.member.kind(), Device | RecoveryCode)
-            }
-            (Device | Revoker, LinkPayload::Revoke(Revoke { member, .. })) => {
-                let target = self.active(member).ok_or(LinkRefused::NotAMember)?;
-                target.member.kind() == Device && *member != signer.id
-            }
-            _ => false,
-        };
-        let refused = LinkRefused::NotAllowed { signer: kind, link: payload.kind() };
-        if allowed { Ok(()) } else { Err(refused) }
+        }
+    }
+
+    /// The right that the signer of a link needs.
+    fn right_for(&self, signer: MemberId, payload: &LinkPayload) -> Right {
+        use MemberKind::{Device, RecoveryCode};
+        let had_code = || self.members.iter().any(|state| state.member.kind() == RecoveryCode);
+        match payload {
+            LinkPayload::Rotate(_) => Right::Rotate,
+            LinkPayload::MinSuite(_) => Right::RaiseSuite,
+            LinkPayload::Add(add) => match add.member.kind() {
+                Device => Right::AddDevice,
+                RecoveryCode if had_code() => Right::AddCode,
+                RecoveryCode => Right::AddFirstCode,
+                _ => Right::Own,
+            },
+            LinkPayload::Revoke(revoke) => match self.active(&revoke.member) {
+                Some(target) if target.member.kind() != Device || target.id == signer => Right::Own,
+                _ => Right::RevokeDevice,
+            },
+            LinkPayload::Genesis(_) | LinkPayload::Erase => Right::Own,
+        }
     }
 
     fn check_rotate(&self, rotate: &Rotate) -> Result<(), LinkRefused> {
@@ -318,6 +314,16 @@ impl Membership {
         self.member(id).filter(|state| state.is_active())
     }
 
+    /// Whether a member is active, and has this right.
+    pub fn allows(&self, id: &MemberId, right: Right) -> bool {
+        self.active(id).is_some_and(|state| state.member.may(right))
+    }
+
+    /// Whether the wallet has ever had a reader. Earlier versions cannot open such a wallet.
+    pub fn has_had_reader(&self) -> bool {
+        self.members.iter().any(|state| state.member.is_reader())
+    }
+
     /// Active members.
     pub fn active_members(&self) -> impl Iterator<Item = &MemberState> {
         self.members.iter().filter(|state| state.is_active())
@@ -341,7 +347,7 @@ impl Membership {
 
 fn check_genesis(genesis: &Genesis, signer: &MemberId) -> Result<(), LinkRefused> {
     let kinds = || genesis.members.iter().map(Member::kind);
-    let first_device = genesis.members.iter().find(|member| member.kind() == MemberKind::Device);
+    let first_device = genesis.members.iter().find(|member| member.may(Right::ChangeRecords));
     let first_device = first_device.ok_or(LinkRefused::GenesisWithoutDevice)?;
     if first_device.id() != *signer {
         return Err(LinkRefused::GenesisSigner);

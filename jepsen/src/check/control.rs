@@ -1,4 +1,4 @@
-//! `control`: no abuse by a device keeps the owner from revoking it, recovering and erasing.
+//! `control`: no abuse by a device keeps the owner from revoking it, recovering and erasing. No reader writes.
 //!
 //! `integrity` judges a remedy that is refused, and `liveness` one that is late.
 
@@ -6,7 +6,7 @@ use super::findings::Findings;
 use crate::{
     history::{History, Operation},
     verdict::Verdict,
-    workload::control::{Abuse, REMEDIES},
+    workload::control::{Abuse, READER_READ, READER_WRITE, REMEDIES},
 };
 use serde::Deserialize;
 
@@ -64,6 +64,22 @@ fn judge(key: &str, operation: &Operation<'_>, findings: &mut Findings) {
                 findings.fail(format!("{key}: lost: the record is gone after `{op}` of {lines}"));
             }
         }
+        (READER_WRITE, Some((line, answer))) => {
+            let is_accepted = findings.value(line, answer) == Some(true);
+            if is_accepted {
+                findings.fail(format!(
+                    "{key}: usurped: a node has accepted the head of a reader; see {lines}"
+                ));
+            }
+        }
+        (READER_READ, Some((line, answer))) => {
+            // Only a recovery revokes the reader.
+            let is_member = operation.invoke.value == "revoke";
+            if findings.value(line, answer) == Some(!is_member) {
+                let outcome = if is_member { "cannot read" } else { "still reads" };
+                findings.fail(format!("{key}: reader: the owner's reader {outcome}; see {lines}"));
+            }
+        }
         _ => {}
     }
 }
@@ -103,6 +119,22 @@ mod tests {
         ] {
             let mut story = wallets(3);
             story.ok(1, op, Null, json!({"active": active, "readable": readable}));
+            expect(&check(&story.history()), expected);
+        }
+    }
+
+    #[test]
+    fn a_reader_never_writes_and_reads_until_a_recovery() {
+        for (op, after, succeeded, expected) in [
+            (READER_WRITE, Null, false, "pass"),
+            (READER_WRITE, Null, true, "fail: control-9: usurped"),
+            (READER_READ, json!("revoke"), true, "pass"),
+            (READER_READ, json!("revoke"), false, "fail: cannot read"),
+            (READER_READ, json!("recover"), false, "pass"),
+            (READER_READ, json!("recover"), true, "fail: still reads"),
+        ] {
+            let mut story = wallets(3);
+            story.ok(1, op, after, succeeded);
             expect(&check(&story.history()), expected);
         }
     }

@@ -2,6 +2,9 @@
 //!
 //! Each wallet gets one kind of unreadable data, and has one limit used up. The remedies take turns in coming first, so
 //! three wallets cover every abuse, and every remedy against a device that still writes.
+//!
+//! Each wallet also has two readers. That of the device tries to write. That of the owner must follow the wallet key
+//! through the revocation, and lose its access with the recovery.
 
 mod rogue_device;
 mod slow_link;
@@ -11,7 +14,8 @@ pub use rogue_device::{RogueDevice, sign_unreadable_records};
 use super::{Context, DEADLINES, end, patience::Patience, recover_options};
 use crate::{cluster::TestCluster, history::Client};
 use client::{
-    ClientError, Deadlines, Keep, MemberId, Record, RecoveryCode, Refusal, SharedWallet, Storage,
+    ClientError, Deadlines, Keep, MemberId, Protection, Record, RecoveryCode, Refusal,
+    SharedWallet, Storage,
 };
 use ops::cluster::nodes::new_request_id;
 use proto::admin::{SetLimitsRequest, WalletLimits, admin_client::AdminClient};
@@ -26,6 +30,8 @@ use types::limits::{WALLET_BYTES, WALLET_LINKS};
 
 /// The owner's operations, in their order on one wallet.
 pub(crate) const REMEDIES: [&str; 3] = ["revoke", "recover", "erase"];
+pub(crate) const READER_WRITE: &str = "reader-write";
+pub(crate) const READER_READ: &str = "reader-read";
 /// The guarantee gives each remedy 5 s.
 const OWNER_DEADLINES: Deadlines = Deadlines { overall: Duration::from_secs(5), ..DEADLINES };
 /// The owner's record, which the rogue device leaves alone.
@@ -116,6 +122,9 @@ async fn contest(
         }
     };
     context.register(&key, number, &owner.wallet);
+    while !try_reader_write(&mut client, &key, &mut rogue).await {
+        patience.wait(context, &key, READER_WRITE).await?;
+    }
     for abuse in abuses {
         while !try_abuse(&mut client, &key, &mut rogue, abuse).await {
             patience.wait(context, &key, "abuse").await?;
@@ -127,6 +136,9 @@ async fn contest(
     for remedy in remedies {
         while !owner.try_remedy(&mut client, &key, remedy).await {
             patience.wait(context, &key, remedy).await?;
+        }
+        while *remedy != "erase" && !owner.try_reader_read(&mut client, &key, remedy).await {
+            patience.wait(context, &key, READER_READ).await?;
         }
     }
     Some(())
@@ -144,6 +156,17 @@ async fn try_abuse(client: &mut Client, key: &str, rogue: &mut RogueDevice, abus
     result.is_ok()
 }
 
+/// Records one attempt, and returns whether a node has decided it.
+async fn try_reader_write(client: &mut Client, key: &str, rogue: &mut RogueDevice) -> bool {
+    let open = client.invoke(READER_WRITE, key, Value::Null);
+    let result = rogue.write_as_reader().await;
+    match &result {
+        Ok(is_accepted) => open.ok(json!(is_accepted)),
+        Err(error) => open.info(error),
+    }
+    result.is_ok()
+}
+
 struct Owner {
     cluster: client::Client,
     /// The owner's newest device.
@@ -152,6 +175,8 @@ struct Owner {
     /// The content of [`RECORD`].
     value: String,
     rogue: MemberId,
+    /// The owner's reader, which has a fast link.
+    reader: SharedWallet,
 }
 
 impl Owner {
@@ -165,8 +190,17 @@ impl Owner {
         let value = context.value(key, 0);
         wallet.put(Record::new("opaque", RECORD, value.as_str())).await?;
         wallet.push().await?;
+        let reader = wallet.add_reader("reader").await?;
+        let direct = client::Client::builder()
+            .settings(&context.access.starting_with(0))
+            .deadlines(DEADLINES);
+        let reader = direct.build()?.load(&reader, &Protection::FileMode).await?;
+
         let rogue = RogueDevice::join(context.access.clone(), &code, DEADLINES).await?;
-        Ok((Owner { cluster: cluster.clone(), wallet, code, value, rogue: rogue.id() }, rogue))
+        Ok((
+            Owner { cluster: cluster.clone(), wallet, code, value, rogue: rogue.id(), reader },
+            rogue,
+        ))
     }
 
     /// Records one attempt, and returns whether it succeeded.
@@ -179,6 +213,21 @@ impl Owner {
         };
         match &result {
             Ok(state) => open.ok(state.clone()),
+            Err(error) => end(open, error),
+        }
+        result.is_ok()
+    }
+
+    /// Records whether the reader gets the owner's record after a remedy. Returns whether that is decided.
+    async fn try_reader_read(&self, client: &mut Client, key: &str, remedy: &str) -> bool {
+        let open = client.invoke(READER_READ, key, json!(remedy));
+        let result = match self.reader.key_value().get(RECORD).await {
+            Ok(entry) => Ok(entry.is_some_and(|entry| entry.value[..] == *self.value.as_bytes())),
+            Err(error) if error.code() == "member_inactive" => Ok(false),
+            Err(error) => Err(error),
+        };
+        match &result {
+            Ok(is_readable) => open.ok(json!(is_readable)),
             Err(error) => end(open, error),
         }
         result.is_ok()

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use types::{MemberId, MemberKind, Membership, WalletId};
+use types::{MemberId, MemberKind, Membership, Right, WalletId};
 
 use super::keyed::{KeyedPermit, KeyedPool};
 use super::pool::{Permit, Pool};
@@ -24,11 +24,12 @@ const SENIORS: usize = 8;
 const CROWDED: Rate = Rate { burst: 16, every: Duration::from_secs(2) };
 
 /// Whether a member is among the oldest active devices of its wallet, or among the oldest other members. The devices
-/// that a thief adds displace none of them.
+/// that a thief adds displace none of them. Readers have no remedies, and are never senior.
 pub(crate) fn is_senior(members: &Membership, member: MemberId) -> bool {
     [true, false].into_iter().any(|is_device| {
         members
             .active_members()
+            .filter(|state| state.member.may(Right::SignHead))
             .filter(|state| (state.member.kind() == MemberKind::Device) == is_device)
             .take(SENIORS)
             .any(|state| state.id == member)

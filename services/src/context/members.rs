@@ -12,7 +12,7 @@ use proto::peer::MembersRequest;
 use proto::peer::members_request::Wallets;
 use store::Reader;
 use store::rows::decode_membership;
-use types::{GroupId, Locator, MemberId, Membership, NodeInfo, Rejection, WalletId};
+use types::{GroupId, Locator, MemberId, Membership, NodeInfo, Rejection, Right, WalletId};
 
 use super::peers::{Connection, PeerError};
 use super::{Context, check_owner};
@@ -157,11 +157,11 @@ pub(crate) fn check_access(reader: &Reader, wallet: WalletId, member: MemberId) 
     if reader.is_listed_member(wallet, member)? {
         return Ok(());
     }
-    check_reader(reader.membership(wallet)?, member)
+    check_member(reader.membership(wallet)?, member)
 }
 
 /// Checks that `member` may read a wallet with this membership.
-pub(crate) fn check_reader(members: Option<Membership>, member: MemberId) -> Result<()> {
+pub(crate) fn check_member(members: Option<Membership>, member: MemberId) -> Result<()> {
     let members = members.ok_or(Rejection::NotFound)?;
     if members.erased() {
         return Err(Rejection::Erased.into());
@@ -170,6 +170,14 @@ pub(crate) fn check_reader(members: Option<Membership>, member: MemberId) -> Res
         Some(_) => Ok(()),
         None => Err(Rejection::MemberInactive.into()),
     }
+}
+
+/// As [`check_member`], for a request that prepares a change of the wallet.
+pub(crate) fn check_writer(members: Option<Membership>, member: MemberId) -> Result<()> {
+    let may_commit =
+        members.as_ref().is_some_and(|members| members.allows(&member, Right::SignHead));
+    check_member(members, member)?;
+    if may_commit { Ok(()) } else { Err(ServiceError::ReadOnly) }
 }
 
 /// Refuses every caller of an erased wallet that no longer knows its members. Its certificate is public anyway.

@@ -130,7 +130,7 @@ codes! {
     LinkRefused "link_refused" FailedPrecondition UNPROCESSABLE_ENTITY Never Caller
         "A link breaks a rule of the chain; the message names link and rule."
     NotAuthorised "not_authorised" PermissionDenied FORBIDDEN Never Caller
-        "The signer of a link may not do what the link does."
+        "The signer of a link may not do what the link does, or a reader tries to change its wallet."
     HeadRefused "head_refused" InvalidArgument UNPROCESSABLE_ENTITY Never Caller
         "The head does not follow from the stored one: sequence number, history, links or suite."
     RecordRefused "record_refused" InvalidArgument UNPROCESSABLE_ENTITY Never Caller

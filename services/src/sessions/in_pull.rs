@@ -12,7 +12,7 @@ use types::{Challenge, ChallengeUse, MemberKind, Membership, Rejection, WalletId
 
 use super::nonce::CHALLENGE_S;
 use super::{SESSION_S, Sessions, UNUSED_KEY, pad_denial_latency};
-use crate::context::members::{check_known, check_reader};
+use crate::context::members::{check_known, check_member};
 use crate::error::{Result, ServiceError};
 
 /// Differs from the tag of challenges, so that a server cannot have its own binding signed as a nonce.
@@ -78,7 +78,7 @@ impl Sessions {
 
     /// Checks in a linearizable state that the member may read.
     pub async fn confirm(&self, session: &Session) -> Result<()> {
-        check_reader(self.cx.members_of(session.wallet).await?, session.member)
+        check_member(self.cx.members_of(session.wallet).await?, session.member)
     }
 
     /// Returns the token of an admitted device, and the data centres of its wallet.

@@ -6,7 +6,7 @@
 use crypto::{SignatureRefused, es256, verify_head};
 use types::hash::signed_message;
 use types::link::LINK_TAG;
-use types::{Commit, Link, LinkPayload, MemberId, MemberKind, Membership, SignedLink};
+use types::{Commit, Link, LinkPayload, MemberId, MemberKind, Membership, Right, SignedLink};
 
 /// The smaller one goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +75,10 @@ impl Contender {
             let (place, state) = all.find(|(_, state)| state.id == id && state.is_active())?;
             Some((place, state.member.kind()))
         };
-        let (own_place, kind) = find(link.signer).filter(|_| link.wallet == members.wallet())?;
+        if link.wallet != members.wallet() || !members.allows(&link.signer, Right::SignHead) {
+            return None;
+        }
+        let (own_place, kind) = find(link.signer)?;
         let precedence = match (kind, &link.payload) {
             (RecoveryCode, LinkPayload::Erase) if !members.erased() => Precedence::Recovery,
             (RecoveryCode | Passphrase, LinkPayload::Add(add))

@@ -20,7 +20,7 @@ use store::command::{SystemCommand, WalletStep};
 use store::formats::AUDIT_LEVEL;
 use tokio::time::{Instant, sleep, timeout};
 use types::{
-    Commit, GroupId, LinkPayload, Locator, MemberId, MemberKind, Rejection, SignedHead, WalletId,
+    Commit, GroupId, LinkPayload, Locator, Member, MemberId, Rejection, Right, SignedHead, WalletId,
 };
 
 use crate::admission::rate::{KeyedRate, Rate};
@@ -50,7 +50,7 @@ pub(super) fn describe(commit: &Commit) -> String {
     parts.extend(commit.links.iter().take(LINKS_MAX).map(|link| match &link.link().payload {
         LinkPayload::Genesis(_) => "create the wallet".to_owned(),
         LinkPayload::Rotate(_) => "change the key".to_owned(),
-        LinkPayload::Add(add) => format!("add {} {}", add.member.kind(), add.member.id()),
+        LinkPayload::Add(add) => format!("add {} {}", kind_text(&add.member), add.member.id()),
         LinkPayload::Revoke(revoke) => format!("revoke {}", revoke.member),
         LinkPayload::MinSuite(_) => "raise the minimum suite".to_owned(),
         LinkPayload::Erase => "ask for erasure".to_owned(),
@@ -65,6 +65,10 @@ pub(super) fn describe(commit: &Commit) -> String {
         format!("{verb} {count} {noun}{}", if count == 1 { "" } else { "s" })
     }));
     if parts.is_empty() { "change nothing".to_owned() } else { parts.join(", ") }
+}
+
+fn kind_text(member: &Member) -> String {
+    if member.is_reader() { "reader".to_owned() } else { member.kind().to_string() }
 }
 
 /// Whether this text is from [`describe`], for a commit that neither heals nor has links.
@@ -292,10 +296,10 @@ impl History {
         }
         let row = reader.wallet(wallet)?.ok_or(Rejection::NotFound)?;
         let has_device =
-            members.active_members().any(|state| state.member.kind() == MemberKind::Device);
+            members.active_members().any(|state| state.member.may(Right::ChangeRecords));
         let facts = |state: &types::MemberState| MemberFacts {
             id: state.id.as_bytes().to_vec(),
-            kind: state.member.kind().to_string(),
+            kind: kind_text(&state.member),
             active: state.is_active(),
         };
         Ok(WalletFacts {

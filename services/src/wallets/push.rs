@@ -13,11 +13,12 @@ use std::time::Instant;
 use audit::activity::Activity;
 use bytes::Bytes;
 use proto::v1::PushReply;
-use store::formats::{AUDIT_LEVEL, REGISTER_LEVEL, is_large};
+use store::formats::{AUDIT_LEVEL, READER_LEVEL, REGISTER_LEVEL, is_large};
 use store::{Command, Reader, Reply};
 use types::link::LinkPayload;
 use types::{
-    CheckedCommit, Ciphertext, Commit, CommitRefused, GroupId, HeadHash, Rejection, WalletId,
+    CheckedCommit, Ciphertext, Commit, CommitRefused, GroupId, HeadHash, Member, Rejection,
+    WalletId,
 };
 
 use super::Wallets;
@@ -174,6 +175,9 @@ impl Wallets {
     async fn admit(&self, commit: Commit) -> Result<Arc<CheckedCommit>> {
         if commit.envelopes.iter().any(|envelope| is_large(envelope.len())) {
             self.cx.node.require_level(REGISTER_LEVEL).await?;
+        }
+        if adds_reader(&commit) {
+            self.cx.node.require_level(READER_LEVEL).await?;
         }
         let is_light = body_bytes(&commit) <= LIGHT_BYTES;
         let check = move || Ok(CheckedCommit::new(commit).map_err(CommitRefused::from)?);
@@ -339,6 +343,14 @@ pub(super) fn reply(seq: u64, head: HeadHash) -> PushReply {
 
 fn body_bytes(commit: &Commit) -> usize {
     commit.envelopes.iter().map(Bytes::len).sum()
+}
+
+fn adds_reader(commit: &Commit) -> bool {
+    commit.links.iter().any(|link| match &link.link().payload {
+        LinkPayload::Genesis(genesis) => genesis.members.iter().any(Member::is_reader),
+        LinkPayload::Add(add) => add.member.is_reader(),
+        _ => false,
+    })
 }
 
 /// Whether a commit revokes, erases or recovers. It is then accepted even if the disk is nearly full.

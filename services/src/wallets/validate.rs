@@ -159,7 +159,7 @@ fn check_links_are_new(stored: &StoredWallet, commit: &Commit) -> Result<()> {
     {
         return Ok(());
     }
-    Contender::authenticate(membership, commit).map_err(of_signature)?;
+    Contender::authenticate(membership, commit).map_err(|why| of_signature(membership, why))?;
     let named = commit.head.head().prev;
     Err(Rejection::Conflict { named, found: row.head.hash(), found_seq: row.head.head().seq }
         .into())
@@ -176,22 +176,23 @@ fn authenticate(stored: Option<&Membership>, commit: &Commit) -> Result<Membersh
         if let Err(why) = admitted {
             // Only members learn which rule a link breaks. Strangers get the signature error.
             if let Some(stored) = stored {
-                verify_head(stored, &commit.head).map_err(of_signature)?;
+                verify_head(stored, &commit.head).map_err(|why| of_signature(stored, why))?;
             }
             return Err(CommitRefused::Link { n: link.link().n, why }.into());
         }
         if let Some(members) = &members {
-            verify_link(members, link).map_err(of_signature)?;
+            verify_link(members, link).map_err(|why| of_signature(members, why))?;
         }
     }
     let members = members.ok_or(CommitRefused::Link { n: 0, why: LinkRefused::NoGenesis })?;
-    verify_head(&members, &commit.head).map_err(of_signature)?;
+    verify_head(&members, &commit.head).map_err(|why| of_signature(&members, why))?;
     Ok(members)
 }
 
-/// Distinguishes a revoked member from a stranger.
-fn of_signature(refused: SignatureRefused) -> ServiceError {
+/// Distinguishes a reader, a revoked member and a stranger.
+fn of_signature(members: &Membership, refused: SignatureRefused) -> ServiceError {
     match refused {
+        SignatureRefused::Revoked(id) if members.active(&id).is_some() => ServiceError::ReadOnly,
         SignatureRefused::Revoked(_) => Rejection::MemberInactive.into(),
         SignatureRefused::NotAMember(_) => ServiceError::Denied,
         other => other.into(),

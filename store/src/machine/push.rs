@@ -6,7 +6,7 @@
 //! which only the leader can read, so an admitted push skips them here.
 
 use types::ids::{HeadHash, LinkHash};
-use types::member::MemberKind;
+use types::member::Right;
 use types::membership::Membership;
 use types::rejection::Rejection;
 use types::tree::{Frontier, leaf_hash, node_hash};
@@ -174,7 +174,7 @@ fn check_signer(
     if members.rotation_due() && !(push.records.is_empty() && push.removed.is_empty()) {
         return Err(Rejection::RotationDue.into());
     }
-    let by_device = signer.member.kind() == MemberKind::Device;
+    let by_device = signer.member.may(Right::ChangeRecords);
     let trail = stored.map_or(0, |row| row.trail.len());
     if !by_device && trail >= policy.trail_heads as usize {
         return Err(quota("heads since one that a device signed", policy.trail_heads.into()));

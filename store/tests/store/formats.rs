@@ -32,6 +32,7 @@ mod independent;
 mod keys;
 mod layers;
 mod pushes;
+mod readers;
 mod restore_time;
 mod summaries;
 

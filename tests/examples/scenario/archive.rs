@@ -7,8 +7,8 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::{fs, path::PathBuf, process::Command};
 use store::formats::{
-    AUDIT_LEVEL, CONTROL_LEVEL, EXPIRY_LEVEL, MOVE_LEVEL, REGISTER_LEVEL, SCHEDULE_LEVEL,
-    VOLUME_LEVEL,
+    AUDIT_LEVEL, CONTROL_LEVEL, EXPIRY_LEVEL, MOVE_LEVEL, READER_LEVEL, REGISTER_LEVEL,
+    SCHEDULE_LEVEL, VOLUME_LEVEL,
 };
 use tests::{
     ClusterPlan, admin, eventually, push_record, recover_options, set_passphrase, two_operators,
@@ -92,6 +92,10 @@ pub(crate) async fn run(program: PathBuf, archive: String) {
         .await;
         let limits = two_operators(&cluster, "limits --history 30d").await.succeeded();
         expected["history_s"] = limits["history_s"].clone();
+    }
+    if cluster.status(0).await.unwrap().format_level >= READER_LEVEL.into() {
+        let reader = first.into_shared().add_reader("reader").await.unwrap();
+        expected["reader"] = hex::encode(reader.as_bytes()).into();
     }
     // From level 11 on, the second backup has layers.
     for command in ["backup", "backup", "journal"] {

@@ -7,7 +7,7 @@
 
 use crate::custody::retention;
 use audit::evidence::Evidence;
-use client::Wallet;
+use client::{Client, Protection, SavedState, Wallet};
 use crypto::RecoveryCode;
 use ops::cluster::{
     Cluster, Description, NodeDescription, Scratch, extend_root, ports::ReservedPort, renew,
@@ -75,6 +75,17 @@ impl Released {
 
     fn code(&self) -> RecoveryCode {
         RecoveryCode::parse(self.expected["recovery_code"].as_str().unwrap()).unwrap()
+    }
+
+    /// Checks that the reader of the archive, if it has one, reads on this cluster and does not write.
+    async fn check_reader(&self, cluster: &TestCluster) {
+        let Some(state) = self.expected["reader"].as_str() else { return };
+        let state = SavedState::parse(&hex::decode(state).unwrap()).unwrap();
+        let client = Client::from_settings(&cluster.settings()).unwrap();
+        let reader = client.load(&state, &Protection::FileMode).await.unwrap();
+        let licence = Sha256::digest(&*reader.get("licence").unwrap().body);
+        assert_eq!(hex::encode(licence), self.expected["records"]["licence"]);
+        assert!(reader.delete("licence").await.is_err());
     }
 
     /// Checks that a wallet holds exactly the expected records.
@@ -225,6 +236,7 @@ async fn read(archive: &str) {
 
     let recovered = cluster.add_device(&released.code(), "new phone").await;
     released.check(&recovered, &[]);
+    released.check_reader(cluster).await;
     cluster.await_equal_state().await;
 
     // Only a cluster that began at the level of the expiry has a retention time. A restore brings the same.
@@ -236,6 +248,7 @@ async fn read(archive: &str) {
     fs::rename(released.dir.join("backup"), cluster.archive()).unwrap();
     target.restore_with_journal(cluster, "").await.succeeded();
     released.check(&target.add_device(&released.code(), "new phone").await, &[]);
+    released.check_reader(&target).await;
     assert_eq!(admin(&target, "limits").await.succeeded()["history_s"], retention_s);
 
     // One wallet from that backup.

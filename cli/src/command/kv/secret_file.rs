@@ -71,7 +71,14 @@ pub(super) async fn recover(
         wallet: None,
     };
 
-    let (wallet, report) = cluster.recovery(Storage::Memory, &code).open(options).await?;
+    let recovery = cluster.recovery(Storage::Memory, &code);
+    if !args.keep_all {
+        // An interrupted command may have revoked them, and its repetition would not name them.
+        for device in revoked_devices(&recovery.plan_briefly(&options).await?) {
+            output.progress(format!("revoking {device}"));
+        }
+    }
+    let (wallet, report) = recovery.open(options).await?;
     if !report.revoked.is_empty() {
         output.warning(&format!(
             "the recovery revoked {}; `wallet add-device` writes a new file for each service that needs one",
@@ -84,7 +91,7 @@ pub(super) async fn recover(
 
 fn new_file(profile: &ProfileArgs) -> Result<NewSecretFile, Failure> {
     let missing = || Failure::usage("name the new file with --secret-file FILE");
-    NewSecretFile::new(profile.secret_file()?.ok_or_else(missing)?)
+    NewSecretFile::new(profile.secret_file()?.ok_or_else(missing)?, "--secret-file")
 }
 
 /// Writes the file, and adds it to the command's `result`.
@@ -99,6 +106,6 @@ fn write(
     result["device"] = wallet.device().to_string().into();
     result["secret_file"] = file.path().to_string_lossy().into();
     output.result(format!("wallet {}\ndevice {}", wallet.id(), wallet.device()), &result);
-    file.announce(wallet, output);
+    file.announce(wallet, wallet.device(), output);
     Ok(())
 }

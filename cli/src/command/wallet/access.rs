@@ -253,7 +253,7 @@ impl ProfileArgs {
             let protection = self.protection(args)?;
             return Ok(NewDevice { storage: self.location()?, protection, file: None });
         };
-        let file = Some(NewSecretFile::new(path)?);
+        let file = Some(NewSecretFile::new(path, "--secret-file")?);
         Ok(NewDevice { storage: Storage::Memory, protection: Protection::FileMode, file })
     }
 

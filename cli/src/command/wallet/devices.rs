@@ -43,6 +43,7 @@ pub(super) async fn list(profile: &ProfileArgs, output: &Output) -> Result<(), F
 
 fn show(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
     let devices = wallet.devices()?;
+    let readers = wallet.readers()?;
     let aside = Aside::all(wallet)?;
     let from = |device: &Device| {
         let id = device.id.to_string();
@@ -51,6 +52,7 @@ fn show(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
     if output.is_json() {
         let with_conflicts = |device: &Device| {
             let mut value = as_json(device);
+            value["reader"] = readers.contains(&device.id).into();
             value["conflicts"] = from(device).map(|value| json!(value)).collect();
             value
         };
@@ -59,7 +61,7 @@ fn show(wallet: &Snapshot, output: &Output) -> Result<(), Failure> {
         return Ok(());
     }
     for device in &devices {
-        output.line(as_text(device));
+        output.line(as_text(device, &readers));
         from(device).for_each(|value| output.line(format!("    {value}")));
     }
     Ok(())
@@ -346,7 +348,7 @@ pub(super) fn is_lost_passphrase(member: &Device) -> bool {
     member.kind == MemberKind::Passphrase && !member.active && member.revoked.is_none()
 }
 
-pub(super) fn as_text(device: &Device) -> String {
+pub(super) fn as_text(device: &Device, readers: &[MemberId]) -> String {
     let state = match (device.active, device.this) {
         (true, true) => "active, this device",
         (true, false) => "active",
@@ -355,7 +357,8 @@ pub(super) fn as_text(device: &Device) -> String {
         (false, false) => "revoked",
     };
     let name = device.name.as_deref().map(quote_invisible).unwrap_or_default();
-    format!("{}  {:<13} {state:<21} {name}", device.id, kind(device.kind)).trim_end().to_owned()
+    let kind = if readers.contains(&device.id) { "reader" } else { kind(device.kind) };
+    format!("{}  {kind:<13} {state:<21} {name}", device.id).trim_end().to_owned()
 }
 
 pub(super) fn as_json(device: &Device) -> Value {

@@ -82,8 +82,9 @@ pub(super) async fn run(
     }
     let secret = typed.open(&Client::from_settings(&wallet.settings()?)?).await?;
     let ended = replace(profile, wallet, &secret, &keep, output).await?;
+    let readers = wallet.readers()?;
     let lines: String =
-        ended.iter().map(|member| format!("\n{}", devices::as_text(member))).collect();
+        ended.iter().map(|member| format!("\n{}", devices::as_text(member, &readers))).collect();
     output.result(
         format!("the recovery code is replaced{lines}"),
         &json!({ "revoked": Vec::from_iter(ended.iter().map(devices::as_json)) }),

@@ -2,7 +2,7 @@
 
 use crate::{failure::Failure, output::Output};
 use atomic_file::{Access, Draft};
-use client::{SecretFile, SharedWallet};
+use client::{MemberId, SecretFile, SharedWallet};
 use node::error::FileError;
 use std::path::{Path, PathBuf};
 
@@ -13,8 +13,8 @@ const TRIAL_BYTES: usize = 4096;
 pub(crate) struct NewSecretFile(PathBuf);
 
 impl NewSecretFile {
-    /// Tries the file before the cluster changes.
-    pub(crate) fn new(path: PathBuf) -> Result<Self, Failure> {
+    /// Tries the file before the cluster changes. `option` has named it.
+    pub(crate) fn new(path: PathBuf, option: &str) -> Result<Self, Failure> {
         if path.symlink_metadata().is_ok() {
             return Err(FileError::new(&path, "is there already; name another file").into());
         }
@@ -23,7 +23,7 @@ impl NewSecretFile {
             Ok(_trial) => Ok(file),
             // The path may be the content of another secret file, so this error does not repeat it.
             Err(error) => {
-                Err(Failure::usage(format!("--secret-file: the file cannot be written: {error}")))
+                Err(Failure::usage(format!("{option}: the file cannot be written: {error}")))
             }
         }
     }
@@ -33,19 +33,23 @@ impl NewSecretFile {
     }
 
     pub(crate) fn write(&self, wallet: &SharedWallet) -> Result<(), Failure> {
-        let text = SecretFile::new(wallet.settings()?, &wallet.save()?).encode();
+        self.write_content(&SecretFile::new(wallet.settings()?, &wallet.save()?))
+    }
+
+    pub(crate) fn write_content(&self, content: &SecretFile) -> Result<(), Failure> {
+        let text = content.encode();
         let written = self.draft(text.expose()).and_then(Draft::commit_new);
         Ok(written.map_err(|error| FileError::new(&self.0, error))?)
     }
 
-    pub(crate) fn announce(&self, wallet: &SharedWallet, output: &Output) {
+    pub(crate) fn announce(&self, wallet: &SharedWallet, id: MemberId, output: &Output) {
         output.text(format!("{} opens it; keep that file secret", self.0.display()));
 
         let devices = wallet.devices().unwrap_or_default();
-        let this = devices.iter().find(|device| device.this);
+        let this = devices.iter().find(|device| device.id == id);
         let Some(name) = this.and_then(|device| device.name.as_ref()) else { return };
         for other in
-            devices.iter().filter(|other| other.active && !other.this && other.has_name(name))
+            devices.iter().filter(|other| other.active && other.id != id && other.has_name(name))
         {
             output.warning(&format!(
                 "the earlier device {} has the same name; `wallet revoke` needs that id to revoke it",

@@ -105,7 +105,7 @@ pub(super) async fn join(
         format!("this device has joined, with {records} records; both devices see the same wallet"),
         &json!({ "wallet": wallet.id().to_string(), "device": wallet.device().to_string(), "records": records }),
     );
-    file.inspect(|file| file.announce(&wallet, output));
+    file.inspect(|file| file.announce(&wallet, wallet.device(), output));
     Ok(())
 }
 

@@ -130,7 +130,7 @@ pub(super) async fn add_device(
     }
     warn_if_restored(&wallet, output);
     show(&wallet, &report, &args.limits, |_| true, output)?;
-    file.inspect(|file| file.announce(&wallet, output));
+    file.inspect(|file| file.announce(&wallet, wallet.device(), output));
     Ok(())
 }
 
@@ -285,8 +285,9 @@ fn show(
     output.line(format!("wallet {}", report.wallet));
     output.line(format!("{records} records after {} changes, every byte verified", report.changes));
     output.line(limits.freshness_text());
+    let readers = wallet.readers()?;
     for device in &members {
-        output.line(devices::as_text(device));
+        output.line(devices::as_text(device, &readers));
     }
     if let Some(revoked) = report.revoked.first() {
         output.line(format!("the recovery has revoked {} of these devices", report.revoked.len()));

@@ -51,6 +51,17 @@ impl SharedWallet {
         Ok(devices(self.0.devices()?))
     }
 
+    /// The ids of those `devices` that are readers.
+    pub fn readers(&self) -> Result<Vec<String>, SdkError> {
+        Ok(self.0.readers()?.iter().map(ToString::to_string).collect())
+    }
+
+    /// Adds a device that can decrypt the wallet, and can change nothing. Returns its state for `load`, with the keys in
+    /// clear. From then on, clients before version 0.1.5 cannot open or sync this wallet.
+    pub async fn add_reader(&self, name: String) -> Result<Vec<u8>, SdkError> {
+        on_runtime!(self, |wallet| wallet.add_reader(&name).await?.as_bytes().to_vec())
+    }
+
     /// Pulls, and lists the members as the cluster has them now.
     pub async fn present_devices(&self) -> Result<Vec<Device>, SdkError> {
         on_runtime!(self, |wallet| devices(wallet.present_devices().await?))

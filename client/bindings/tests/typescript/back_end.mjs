@@ -48,6 +48,19 @@ test("a secret file gives shared commits, transactions and watches", async () =>
   assert.deepEqual(events, [`put ${version}`, "online undefined", "deleted p/a"]);
 });
 
+test("a reader gets, lists and watches, but does not write", async () => {
+  const [owner] = await create();
+  await owner.keyValue().put("a", bytes("1"));
+  const reader = (await cluster.load(await owner.addReader("reports"), Protection.fileMode())).keyValue();
+
+  assert.deepEqual([(await reader.get("a")).value, (await reader.list("")).entries.length], [bytes("1"), 1]);
+  for await (const { name } of reader.watch("")) {
+    assert.equal(name, "a");
+    break;
+  }
+  await assert.rejects(reader.put("a", bytes("2")), { message: /is a reader/ });
+});
+
 test("instances share the wallet of a user", async () => {
   const [rows, options] = [new Map(), { key: randomBytes(32) }];
   const table = {

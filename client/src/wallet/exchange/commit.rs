@@ -116,6 +116,7 @@ impl Exchange {
         push: Option<&PushPart>,
         is_wanted: &(dyn Fn() -> bool + Sync),
     ) -> Result<()> {
+        self.records.check_may_commit()?;
         self.load_route();
         let is_divisible = push.is_some_and(|push| push.is_divisible);
         let retries = if is_divisible { Retries::UntilDoubt } else { policy.retries() };

@@ -53,6 +53,7 @@ impl Exchange {
         ahead: Option<Ahead>,
         build: Build<'_>,
     ) -> Result<Option<Membership>> {
+        self.records.check_may_commit()?;
         let _precedence = self.connection.member_changes.subscribe();
         self.propose(&mut Control { build, ahead, has_asked_journal: false }).await
     }

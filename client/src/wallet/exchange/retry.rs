@@ -26,6 +26,7 @@ impl Exchange {
         policy: Policy,
         build: impl FnMut(&mut Self) -> Result<Option<Outgoing>>,
     ) -> Result<bool> {
+        self.records.check_may_commit()?;
         let _precedence = self.connection.member_changes.subscribe();
         self.propose(&mut Built { policy, build }).await
     }

@@ -72,6 +72,9 @@ impl AutomaticHealing {
     pub(crate) async fn heal_if_lost(&self, exchange: &mut Exchange) -> Result<bool> {
         let Some(lost_seq) = self.take_events(exchange) else { return Ok(false) };
         let Some(token) = self.state.lock().registration_token.clone() else { return Ok(false) };
+        if exchange.records.check_may_commit().is_err() {
+            return Ok(false);
+        }
         self.state.lock().lost_seq = lost_seq;
 
         let deadline = exchange.client.deadline();

@@ -18,7 +18,7 @@ use std::path::Path;
 
 use crypto::{MemberKeys, StateKey};
 use types::layout::{Reader, Writer};
-use types::{FollowRefused, HeadHash, MemberId, Secret, WalletId};
+use types::{FollowRefused, HeadHash, MemberId, Right, Secret, SignedHead, WalletId};
 
 use super::open::{Env, store_keys};
 use crate::Scope;
@@ -280,6 +280,20 @@ pub(super) fn save_at(core: &Core, seq: u64, head: HeadHash) -> Result<SavedStat
     Ok(SavedState::new(fields, keys.expose(), core.key_file.state_key.as_ref()))
 }
 
+/// The unbound state of a member that has not opened the wallet yet.
+pub(super) fn first_state(keys: &Keys, head: &SignedHead) -> SavedState {
+    let fields = Fields {
+        wallet: head.head().wallet,
+        device: keys.signer.id(),
+        protections: 0,
+        seq: head.head().seq,
+        head: head.hash(),
+        scope: Scope::All,
+        binding: None,
+    };
+    SavedState::new(fields, keys.file.bytes().expose(), None)
+}
+
 /// Binds all states that this wallet saves and accepts from now on. Fails if it has another context.
 pub(crate) fn bind_states(core: &Core, context: &[u8]) -> Result<()> {
     let wanted = Some(state_key(&core.key_file)?.binding(context));
@@ -342,7 +356,7 @@ async fn download(exchange: &mut Exchange, saved: &SavedState) -> Result<()> {
             return Err(Violation::from(rollback).into());
         }
         // Only the journal of a restored cluster knows the wallet.
-        Err(error) if error.is_not_found() => {
+        Err(error) if error.is_not_found() && exchange.member.member().may(Right::SignHead) => {
             let links = exchange.fetch_links(0).await?;
             let first = continue_pull(exchange.wallet(), None, links, &exchange.member)?;
             exchange.send_continuation(first, "").await?;

@@ -22,7 +22,7 @@ const LOST_PASSPHRASE: &str = "lost passphrase";
 pub struct Device {
     /// Member id.
     pub id: MemberId,
-    /// Device, recovery code, recovery passphrase or revoker.
+    /// Device, recovery code, recovery passphrase or revoker. A [reader](crate::SharedWallet::readers) is a device.
     pub kind: MemberKind,
     /// Name chosen by the user, if any.
     pub name: Option<String>,
@@ -53,6 +53,12 @@ impl Device {
 /// Lists all current and former members known to this device, in the order in which they were added.
 pub(crate) fn list(records: &Records) -> Result<Vec<Device>> {
     records.known()?.membership.members().iter().map(|state| describe(records, state)).collect()
+}
+
+/// The ids of the current and former readers.
+pub(crate) fn readers(records: &Records) -> Result<Vec<MemberId>> {
+    let members = records.known()?.membership.members().iter();
+    Ok(members.filter(|state| state.member.is_reader()).map(|state| state.id).collect())
 }
 
 /// Pulls, and lists the members as the cluster has them now.

@@ -75,7 +75,7 @@ impl Records {
         let mut changes = vec![(id, Some(LocalChange { base, change: Change::Put(record) }))];
         let Some(former_id) = leaving.map(|leaving| leaving.id) else {
             let edit = Edit { before: present, changes: &changes, origin, deleted_file: None };
-            return Ok(self.local.write_edit(edit)?);
+            return self.write_edit(edit);
         };
         let deletion = leaving.map(|leaving| self.deletion(leaving)).transpose()?.flatten();
         self.batch(|records| {
@@ -84,7 +84,7 @@ impl Records {
             }
             changes.push((former_id, deletion));
             let edit = Edit { before: present, changes: &changes, origin, deleted_file: None };
-            Ok(records.local.write_edit(edit)?)
+            records.write_edit(edit)
         })
     }
 
@@ -94,7 +94,7 @@ impl Records {
         let changes = [(found.id, self.deletion(&found)?)];
         let deleted_file = name.as_deref();
         let edit = Edit { before: Some(found), changes: &changes, origin: None, deleted_file };
-        Ok(self.local.write_edit(edit)?)
+        self.write_edit(edit)
     }
 
     /// Drops the conflicts of a record. `None` keeps its value; `Some(n)` takes the `n`th conflicting one, from 1.
@@ -125,7 +125,7 @@ impl Records {
         let changes = [(found.id, Some(change))];
         let edit =
             Edit { before: Some(found), changes: &changes, origin: None, deleted_file: None };
-        Ok(self.local.write_edit(edit)?)
+        self.write_edit(edit)
     }
 
     /// Drops all local changes. The transaction log stays, because it tells which copies of credentials are used.
@@ -137,6 +137,11 @@ impl Records {
         let mut ids = self.local.changed_ids()?;
         ids.retain(|id| !is_log(id));
         Ok(self.local.discard(&ids)?)
+    }
+
+    fn write_edit(&self, edit: Edit<'_>) -> Result<()> {
+        self.check_may_commit()?;
+        Ok(self.local.write_edit(edit)?)
     }
 
     /// The id and the base version for a record whose name shows nothing. It reuses the id of a record with this name

@@ -6,6 +6,7 @@ use crate::fixtures::{
     Edit, Wallet, device, member, phone, record, recovery, revoke, sign, wallet,
 };
 use crate::ids::{LinkHash, MemberId, Root, TreeHash, WalletId};
+use crate::member::MemberKind;
 
 mod healing;
 mod histories;

@@ -2,9 +2,10 @@
 
 use super::*;
 use crate::fixtures::{
-    Edit, Wallet, device, member, phone, record, record_id, recovery, revoke, sign, wallet,
+    Edit, Wallet, device, member, phone, reader, record, record_id, recovery, revoke, sign, wallet,
 };
 use crate::ids::{MemberId, WalletId};
+use crate::member::MemberKind;
 
 fn revoker() -> MemberId {
     member(MemberKind::Revoker, 1).id()
@@ -234,5 +235,25 @@ fn g5_a_member_that_is_no_device_changes_no_record() {
         now.push(middle);
         now.commit(revoker(), vec![], &[]);
         assert_eq!(refusal(&held, &now, |_| {}), FollowRefused::Links);
+    }
+}
+
+#[test]
+fn a_head_of_a_reader_is_refused_by_nodes_and_devices_also_behind_that_of_a_code() {
+    let mut held = wallet();
+    held.commit(phone(), vec![held.chain.add(reader())], &[]);
+    let forged = FollowRefused::SignerInactive { seq: held.stored().head.seq + 1 };
+
+    for edits in [&[Edit::Write(1)][..], &[]] {
+        let mut now = held.clone();
+        let commit = now.commit(reader().id(), vec![], edits);
+
+        let accepted = crate::accept(Some(&held.stored()), &commit);
+        assert_eq!(accepted, Err(crate::Rejection::MemberInactive.into()));
+        assert_eq!(refusal(&held, &now, |_| {}), forged);
+        assert_eq!(follow(None, &now.pull(None)), Err(forged.clone()));
+        let readers_head = now.pull(None).head;
+        now.commit(revoker(), vec![], &[]);
+        assert_eq!(refusal(&held, &now, |pulled| pulled.trail = vec![readers_head]), forged);
     }
 }

@@ -111,6 +111,7 @@ fn assert_strict(bytes: &[u8], reencode: Reencode) {
 
 #[test]
 fn every_value_has_one_encoding() {
+    assert_strict(&crate::fixtures::reader().encode(), MEMBER);
     for kind in MemberKind::ALL {
         assert_strict(&member(kind, 1).encode(), MEMBER);
     }

@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::fixtures::{
-    Chain, device, genesis, grant_to, history, key, member, recovery, revoke, signed,
+    Chain, device, genesis, grant_to, history, key, member, reader, recovery, revoke, signed,
 };
 use crate::ids::Locator;
 use crate::link::LinkKind;
@@ -176,4 +176,37 @@ fn authority_is_the_matrix() {
         let refused = LinkRefused::NotAllowed { signer: kind, link: LinkKind::Revoke };
         assert_eq!(itself, if kind == RecoveryCode { Ok(()) } else { Err(refused) });
     }
+}
+
+#[test]
+fn a_reader_gets_each_key_and_is_revoked_like_a_device_but_signs_no_link() {
+    let mut chain = Chain::new(&[device(1), device(2)]);
+    chain.admit(device(1).id(), chain.add(reader())).unwrap();
+
+    let links = [
+        chain.rotate(),
+        chain.add(device(3)),
+        chain.add(recovery(1)),
+        revoke(device(2).id()),
+        LinkPayload::Erase,
+    ];
+    for payload in links {
+        let refused = chain.clone().admit(reader().id(), payload);
+        assert!(matches!(refused, Err(LinkRefused::NotAllowed { .. })), "{refused:?}");
+    }
+    assert!(chain.membership.grantees().any(|state| state.member == reader()));
+    assert_eq!(chain.admit(device(2).id(), revoke(reader().id())), Ok(()));
+    assert_eq!(
+        Membership::genesis(&signed(&genesis(&[reader()]))),
+        Err(LinkRefused::GenesisWithoutDevice)
+    );
+}
+
+#[test]
+fn a_reader_differs_from_a_device_with_its_keys_only_by_a_kind_that_earlier_versions_refuse() {
+    let device = Member::device(*reader().sign(), *reader().encryption_key().unwrap()).unwrap();
+
+    assert_eq!(reader().encode(), [&[6], &device.encode()[1..]].concat());
+    assert_eq!(Member::parse(&reader().encode()), Ok(reader()));
+    assert_ne!(reader().id(), device.id());
 }

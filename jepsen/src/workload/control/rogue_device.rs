@@ -6,7 +6,7 @@ use client::{
     Client, ClientError, Deadlines, Keep, Protection, Record, RecoverOptions, RecoveryCode,
     Refusal, Settings, SharedWallet, Storage, Violation,
 };
-use crypto::{MemberKeys, SoftwareMember, WalletKey, sign_link};
+use crypto::{DeviceKeys, MemberKeys, SoftwareMember, WalletKey, sign_link};
 use std::{
     sync::Arc,
     time::{Duration, UNIX_EPOCH},
@@ -155,6 +155,27 @@ impl RogueDevice {
         }
         self.state = Some(state);
         Ok(())
+    }
+
+    /// Adds a reader, and lets that reader sign a new record. Returns whether the node has accepted that.
+    pub(super) async fn write_as_reader(&mut self) -> Result<bool, ClientError> {
+        self.state = None;
+        let State { mut session, known, key, .. } = self.pull_at_next_node().await?;
+        let reader = DeviceKeys::generate_reader(&mut rng()).member;
+        let mut chain = Chain::of(&known);
+        chain.add(&[&*self.keys, &reader], reader.member(), &key)?;
+        let added = draft::commit(Some(&known), chain, RecordChanges::default(), &*self.keys, 0)?;
+        session.push(&added.commit).await?;
+
+        let known = added.after;
+        let record = Record::new("opaque", "by a reader", "").encode();
+        let mut changes = RecordChanges::default();
+        changes.add(&random_id(), Some(Secret::new(record.to_vec())), Some(&known), &key)?;
+        let written = draft::commit(Some(&known), Chain::of(&known), changes, &reader, 0)?;
+        match session.push(&written.commit).await {
+            Err(error) if error.refusal_code() == Some("not_authorised") => Ok(false),
+            pushed => pushed.map(|()| true),
+        }
     }
 
     async fn pull_at_next_node(&mut self) -> Result<State, ClientError> {

@@ -31,6 +31,7 @@ use crate::wallet::history::device_changes::{self, DeviceChanges};
 use crate::wallet::history::purge::{self, Purged};
 use crate::wallet::history::undo::{self, Replaced};
 use crate::wallet::history::unreadable::{self, Unreadable};
+use crate::wallet::lifecycle::reader;
 use crate::wallet::lifecycle::saved::{self, SavedState};
 use crate::wallet::members::devices::{self, Device};
 use crate::wallet::members::lost::{self, Exposure};
@@ -157,6 +158,8 @@ reads! { core:
     pub fn compare(code: &str) -> Result<Comparison> => compare::compare(core.records(), code);
     /// Lists all current and former members, in the order in which they were added.
     pub fn devices() -> Result<Vec<Device>> => devices::list(core.records());
+    /// The ids of those [`devices`](Self::devices) that are readers.
+    pub fn readers() -> Result<Vec<MemberId>> => devices::readers(core.records());
     /// The other active devices that the present recovery code or passphrase has added, and those that they have
     /// paired.
     pub fn admitted_by_code() -> Result<Vec<Device>> => devices::admitted_by_code(core.records());
@@ -340,6 +343,10 @@ calls! { core:
     /// Adds the device after the user has confirmed it, and returns its id.
     pub fn pair(request: PairingRequest) -> Result<MemberId, AccessError>
         => pairing::pair(core.healed().await?, request);
+    /// Adds a device that can decrypt the wallet, and can change nothing. Returns its state, with the keys in clear, for
+    /// [`crate::SecretFile::new`] or [`crate::Client::load`]. From then on, clients before version 0.1.5 cannot open or
+    /// sync this wallet, even after the reader's revocation.
+    pub fn add_reader(name: &str) -> Result<SavedState> => reader::add(core.healed().await?, name).boxed();
     /// Fetches the status lists of all credentials. If a list does not arrive, the last result stays, with a note.
     #[cfg(feature = "credentials")]
     pub fn refresh_status() -> Result<()> => status::refresh_status(&core.exchange);
