@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{ClientError, Result};
 use crate::span::traced;
-use crate::wallet::{SharedWallet, Transaction, Written};
+use crate::wallet::{SharedWallet, Target, Transaction, Written};
 
 mod entry;
 mod error;
@@ -30,6 +30,9 @@ pub use version::Version;
 pub use watch::KeyValueEvent;
 
 use transaction::{check_listing, check_name};
+
+/// The only method that writes whatever the entry holds.
+const PUT: &str = "put";
 
 /// The records of a wallet by name. A write is stored in the cluster when it returns, and a read sees every write that
 /// returned before it began, on any instance or device. Clones are cheap, and their concurrent writes share commits.
@@ -84,7 +87,7 @@ impl KeyValue {
     /// Stores a value. The record keeps its fields, and gets the kind `opaque` if its value changes.
     pub async fn put(&self, name: &str, value: impl Into<Vec<u8>>) -> Result<Version, WriteError> {
         let value = Zeroizing::new(value.into());
-        let write = self.write("put", name, value.len(), move |tx, name| tx.put(name, &value[..]));
+        let write = self.write(PUT, name, value.len(), move |tx, name| tx.put(name, &value[..]));
         write.await.map(final_version)
     }
 
@@ -125,10 +128,11 @@ impl KeyValue {
     ) -> Result<Written<T>, WriteError> {
         let write = async {
             check_name(name)?;
-            let composed = typed::composed(name);
+            let target =
+                Target { name: typed::composed(name), bytes, is_unconditional: method == PUT };
             let name = name.to_owned();
             let change = move |tx: &Transaction| change(&tx.key_value(), &name);
-            self.wallet.update_in_group(composed, bytes, change).await.map_err(WriteError::of)
+            self.wallet.update_in_group(target, change).await.map_err(WriteError::of)
         };
         self.call(method, write, WriteError::code).await
     }

@@ -32,8 +32,8 @@ pub use self::credentials::batches::BatchInfo;
 pub use self::credentials::export::Imported;
 #[cfg(feature = "credentials")]
 pub(crate) use self::credentials::survey::{Due, Held, KeptTokens, Survey};
-pub(crate) use api::shared::Written;
 pub use api::shared::{Batch, Event, SharedWallet, Transaction, TransactionError, Watch};
+pub(crate) use api::shared::{Target, Written};
 pub use api::snapshot::Snapshot;
 pub use audit::compare::Comparison;
 pub use audit::history::Action;

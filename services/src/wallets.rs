@@ -24,11 +24,13 @@ mod race;
 mod turns;
 mod validate;
 pub(crate) mod watch;
+mod write_queue;
 
 use head_budget::HeadBudget;
 use head_cache::HeadCache;
 use history::History;
 use turns::Turns;
+use write_queue::WriteQueues;
 
 /// Pushes of one wallet that wait at the leader for the end of a turn. Further ones get `busy` at once.
 const WAITING_MAX: usize = 16;
@@ -46,6 +48,7 @@ pub struct Wallets {
     turns: Turns,
     call_turns: turns::CallTurns,
     waiting: KeyedPool<WalletId>,
+    write_queues: WriteQueues,
     /// Commits with many links that are being validated: one for each senior member, and one for all others.
     long_chains: KeyedPool<(WalletId, Option<MemberId>)>,
 }
@@ -69,6 +72,7 @@ impl Wallets {
             turns: Turns::default(),
             call_turns: turns::CallTurns::default(),
             waiting: KeyedPool::new("waiting pushes of this wallet", WAITING_MAX),
+            write_queues: WriteQueues::default(),
             long_chains: KeyedPool::new("pushes with many links to this wallet", 1),
         }
     }

@@ -172,6 +172,9 @@ impl Handlers {
         prefer: Prefer,
         deadline: Deadline,
     ) -> Reply<Frames<PullReply>> {
+        if let Some(wait_ms) = prefer.commit_wait_ms {
+            Box::pin(self.wallets.await_slot(&session, Duration::from_millis(wait_ms))).await?;
+        }
         let permit = self.admit_pull(&session, prefer.is_brief).await?;
         let pull = self.wallets.pull(&session, request).await?;
         let pull = self.wallets.shorten(pull, prefer).await?;

@@ -67,6 +67,8 @@ pub(crate) struct Exchange {
     upload_state: UploadState,
     /// The races that this call has lost since its last accepted commit.
     lost_races: u32,
+    /// Whether this call commits in any case, so that its pulls may wait in the leader's queue of writers.
+    pub(crate) will_commit: bool,
     events: Events,
 }
 
@@ -101,6 +103,7 @@ impl Exchange {
             envelopes: Envelopes::default(),
             upload_state: UploadState::default(),
             lost_races: 0,
+            will_commit: false,
             events: Events::default(),
         }
     }
@@ -119,6 +122,7 @@ impl Exchange {
             envelopes: Envelopes::default(),
             upload_state: UploadState::default(),
             lost_races: 0,
+            will_commit: false,
             events: Events::default(),
         }
     }

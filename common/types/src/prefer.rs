@@ -1,4 +1,4 @@
-//! The header `prefer` (RFC 7240) of a pull: the parts that the client does not need.
+//! The header `prefer` (RFC 7240) of a pull: the parts that the client does not need, and whether it will commit next.
 //!
 //! A node may ignore it, so a client accepts a complete pull too.
 
@@ -22,6 +22,8 @@ pub struct Prefer {
     pub is_brief: bool,
     /// The point at which an earlier response to the same request broke off.
     pub resume: Option<Resume>,
+    /// Set if the client commits after this pull. It then waits so long for the commits of earlier such pulls.
+    pub commit_wait_ms: Option<u64>,
 }
 
 /// The point at which a pull broke off. Envelopes arrive in the order of their ids, so the client has all before it.
@@ -69,7 +71,13 @@ impl Prefer {
 
     /// Asks for the hashes of so many heads.
     pub const fn recent(heads: u64) -> Self {
-        Self { recent_heads: Some(heads), wanted_head: 0, is_brief: false, resume: None }
+        Self {
+            recent_heads: Some(heads),
+            wanted_head: 0,
+            is_brief: false,
+            resume: None,
+            commit_wait_ms: None,
+        }
     }
 
     /// Sets [`Prefer::wanted_head`].
@@ -91,6 +99,7 @@ impl Prefer {
             match preference.split_once('=') {
                 Some(("recent-heads", count)) => prefer.recent_heads = count.parse().ok(),
                 Some(("wanted-head", seq)) => prefer.wanted_head = seq.parse().unwrap_or(0),
+                Some(("commit-wait", wait_ms)) => prefer.commit_wait_ms = wait_ms.parse().ok(),
                 Some(("resume", point)) => prefer.resume = Resume::parse(point),
                 _ => prefer.is_brief |= preference == "brief",
             }
@@ -117,6 +126,7 @@ impl fmt::Display for Prefer {
         let preferences = [
             self.recent_heads.map(|count| format!("recent-heads={count}")),
             (self.wanted_head != 0).then(|| format!("wanted-head={}", self.wanted_head)),
+            self.commit_wait_ms.map(|wait_ms| format!("commit-wait={wait_ms}")),
             self.is_brief.then(|| "brief".to_owned()),
             self.resume
                 .map(|it| format!("resume={}.{}.{}.{}", it.seq, it.head, it.record, it.bytes)),

@@ -325,6 +325,7 @@ impl Wallets {
         };
         self.turns.note_win(contender, &covered.membership);
         self.heads.add(wallet, covered);
+        self.write_queues.note_commit(wallet);
         self.cx.metrics.pushes.inc();
         self.cx.metrics.activity.count_push(began.elapsed());
         if let Some(actor) = erased_by

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crypto::Session;
 use tokio::time::sleep;
-use types::{CheckedCommit, Commit, GroupId, MemberId, WalletId};
+use types::{CheckedCommit, Commit, GroupId, MemberId, Right, WalletId};
 
 use super::Wallets;
 use super::contender::Contender;
@@ -27,6 +28,20 @@ pub(super) const NOT_ITS_TURN: ServiceError = ServiceError::TooFast {
 };
 
 impl Wallets {
+    /// Lets a pull that announces a commit wait in the [queue](super::write_queue) of its wallet. Only the leader has one.
+    pub async fn await_slot(&self, session: &Session, patience: Duration) -> Result<()> {
+        let group = self.cx.group_of(&session.wallet)?;
+        if !self.cx.node.is_leader(group) {
+            return Ok(());
+        }
+        let reader = self.cx.node.replica(group)?;
+        let members = self.cx.read_rows(move || Ok(reader.membership(session.wallet)?)).await?;
+        if members.is_some_and(|members| members.allows(&session.member, Right::ChangeRecords)) {
+            self.write_queues.await_slot(session.wallet, patience).await;
+        }
+        Ok(())
+    }
+
     /// Whether a valid commit may be proposed now.
     pub(super) fn has_turn(&self, commit: &Commit, contender: Contender, call: CallId) -> bool {
         self.call_turns.admit(commit, call)

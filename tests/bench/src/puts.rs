@@ -9,6 +9,7 @@ use crate::{
     tasks::for_each,
     text::{commit, machine, number},
     workload::{PUSH_64, Spread, random_bytes},
+    writers::Writers,
 };
 use anyhow::Context;
 use client::{Client, CreateOptions, KeyValue, Protection, Settings, Storage, WriteError};
@@ -40,6 +41,7 @@ pub(crate) struct Puts {
     /// With a task for each name, over the same link.
     possible_per_s: f64,
     overload: Overload,
+    writers: Writers,
 }
 
 #[derive(Default, Serialize)]
@@ -72,12 +74,15 @@ impl Puts {
         let cluster = Cluster::start(&plan.cluster(program, &scratch)?).await?;
         let direct =
             Settings { endpoints: cluster.endpoints(), ca_pem: fs::read_to_string(cluster.ca())? };
-        let options = CreateOptions::new("bench", Protection::FileMode);
-        let wallet = Client::from_settings(&direct)?
-            .new_wallet(Storage::Memory, options)
-            .await?
-            .create()
-            .await?;
+        let client = Client::from_settings(&direct)?;
+        let create = async || {
+            let options = CreateOptions::new("bench", Protection::FileMode);
+            client.new_wallet(Storage::Memory, options).await?.create().await
+        };
+        let writers =
+            Writers::measure(&create().await?, direct.clone(), scratch.path(), plan).await?;
+
+        let wallet = create().await?;
         let writer = Writer { store: wallet.key_value(), size: plan.size as usize };
 
         writer.put_all(8).await?;
@@ -96,6 +101,7 @@ impl Puts {
             distant_per_s,
             possible_per_s,
             overload,
+            writers,
         })
     }
 
@@ -118,7 +124,7 @@ impl Puts {
              | puts/s of {TASKS} tasks, loopback | {loopback} | etcd's: {etcd} |\n\
              | memory for {NAMES} concurrent overwrites | {burst} MiB | 64 MiB |\n\
              | twice the possible {possible} puts/s are offered | {percent:.0} % of that rate, {unknown} unknown | 80 %, none |\n"
-        )
+        ) + &self.writers.markdown()
     }
 }
 

@@ -167,3 +167,23 @@ async fn more_instances_than_a_member_has_watches_all_watch_and_write() {
         while !matches!(watch.next().await.unwrap().unwrap(), client::KeyValueEvent::Put(_)) {}
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_puts_of_many_replicas_stand_in_line_instead_of_racing() {
+    const REPLICAS: usize = 8;
+    const EACH: usize = 10;
+    let cluster = ClusterPlan::of(1).with_metrics().start().await;
+    let (first, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
+    let saved = first.save().unwrap();
+    let replicas = (0..REPLICAS).map(async |number| {
+        let store = connect(&cluster).load(&saved, &data_key()).await.unwrap().key_value();
+        for _ in 0..EACH {
+            store.put(&number.to_string(), "value").await.unwrap();
+        }
+    });
+
+    join_all(replicas).await;
+
+    let conflicts = cluster.metric(0, r#"holdfast_responses_total{code="conflict"}"#).await;
+    assert!(conflicts < (REPLICAS * EACH / 2) as f64, "{conflicts} commits have lost a race");
+}

@@ -42,7 +42,7 @@ mod transact;
 mod transaction;
 mod watch;
 
-pub(crate) use group::Written;
+pub(crate) use group::{Target, Written};
 pub use methods::Batch;
 pub use outcome::TransactionError;
 pub use transaction::Transaction;

@@ -29,7 +29,9 @@ impl Exchange {
         Box::pin(async move {
             let held = self.held()?;
             let first_seq = first_head(&self.records)?.map_or(0, |(seq, _)| seq);
-            let fetched = self.fetch(held, false, FOR_DEVICE.with_head(first_seq)).await;
+            let mut prefer = FOR_DEVICE.with_head(first_seq);
+            prefer.commit_wait_ms = self.commit_wait().map(|wait| wait.as_millis() as u64);
+            let fetched = self.fetch(held, false, prefer).await;
 
             let is_lost = |(seq, _): &(u64, HeadHash)| match &fetched {
                 Ok(received) => received.head.head().seq < *seq,
@@ -42,8 +44,20 @@ impl Exchange {
         })
     }
 
+    /// How long the next pull may wait in the leader's queue of writers. After two lost races, the leader may hold the
+    /// other commits back for this call, which must then not wait for them.
+    fn commit_wait(&self) -> Option<Duration> {
+        let time = self.client.deadlines.attempt.min(self.client.deadline().left());
+        (self.will_commit && self.lost_races < 2).then_some(time / 4)
+    }
+
     /// Waits for a pull that begins after this call. Returns its report if this call has made it.
     pub(crate) async fn catch_up(&mut self) -> Result<Option<PullReport>> {
+        // Reads must not wait for a pull that stands in a queue.
+        if self.will_commit {
+            self.resume().await?;
+            return self.pull().await.map(Some);
+        }
         let connection = self.connection.clone();
         let wallet = self.wallet();
         let patience: Duration = self.client.deadlines.attempt / 2;

@@ -51,8 +51,8 @@ proptest! {
     }
 
     #[test]
-    fn preferences_parse_again(fields in any::<(Option<u64>, u64, bool)>()) {
-        let prefer = Prefer { recent_heads: fields.0, wanted_head: fields.1, is_brief: fields.2, resume: None };
+    fn preferences_parse_again(fields in any::<(Option<u64>, u64, bool, Option<u64>)>()) {
+        let prefer = Prefer { recent_heads: fields.0, wanted_head: fields.1, is_brief: fields.2, resume: None, commit_wait_ms: fields.3 };
         prop_assert_eq!(Prefer::parse(&format!("wait=5, {prefer}")), prefer);
     }
 }

@@ -43,6 +43,15 @@ struct Running {
     task: OwnedTask,
 }
 
+/// The record that a write changes.
+pub(crate) struct Target {
+    /// In NFC.
+    pub(crate) name: String,
+    pub(crate) bytes: usize,
+    /// Whether the write changes the record in every state of the wallet.
+    pub(crate) is_unconditional: bool,
+}
+
 /// The result of a write that has finished.
 pub(crate) struct Written<T> {
     pub(crate) value: T,
@@ -51,11 +60,10 @@ pub(crate) struct Written<T> {
 }
 
 impl SharedWallet {
-    /// Like [`SharedWallet::try_update`], for a function that writes so many `bytes` under one name, which is in NFC.
+    /// Like [`SharedWallet::try_update`], for a function that writes one record.
     pub(crate) async fn update_in_group<T: Send + 'static, E: Send + 'static>(
         &self,
-        name: String,
-        bytes: usize,
+        target: Target,
         function: impl Fn(&Transaction) -> Result<T, E> + Send + 'static,
     ) -> Result<Written<T>, TransactionError<E>> {
         // The writer may run the function several times. The result of its last run counts.
@@ -65,7 +73,7 @@ impl SharedWallet {
             move |tx: &Transaction| last_result.lock().insert(function(tx)).is_ok()
         };
 
-        let effect = match self.queue_write(name, bytes, Box::new(apply)).await {
+        let effect = match self.queue_write(target, Box::new(apply)).await {
             Ok(effect) => effect,
             Err(TransactionError::Failed(error)) => return Err(TransactionError::Failed(error)),
             Err(TransactionError::Unknown(doubt)) => return Err(TransactionError::Unknown(doubt)),
@@ -78,8 +86,7 @@ impl SharedWallet {
     /// Hands a write to the [`Writer`], and waits for its answer.
     async fn queue_write(
         &self,
-        name: String,
-        bytes: usize,
+        target: Target,
         apply: queue::Apply,
     ) -> Result<Effect, CommitError> {
         let writer = self.writer().map_err(TransactionError::Failed)?;
@@ -89,8 +96,9 @@ impl SharedWallet {
         let since = Instant::now();
         let (reply, mut answer) = oneshot::channel();
         let write = Write {
-            name,
-            bytes,
+            name: target.name,
+            bytes: target.bytes,
+            is_unconditional: target.is_unconditional,
             apply,
             deadline,
             latest_start: latest_start.clone(),
@@ -181,8 +189,12 @@ impl Writer {
         let deadline = most_urgent.deadline.clone();
         let span = most_urgent.span.clone();
 
+        let mut core = self.view();
+        // A place in the leader's queue that stays unused would delay the other writers.
+        core.exchange.will_commit = group.iter().any(|write| write.is_unconditional);
+
         let mut last_run = None;
-        let transaction = self.wallet.run_in(&self.call, self.view(), options, |tx| {
+        let transaction = self.wallet.run_in(&self.call, core, options, |tx| {
             last_run = Some(Instant::now());
             ready(apply(&mut group, &tx))
         });

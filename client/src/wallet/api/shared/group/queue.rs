@@ -39,6 +39,7 @@ pub(super) enum Effect {
 pub(super) struct Write {
     pub(super) name: String,
     pub(super) bytes: usize,
+    pub(super) is_unconditional: bool,
     pub(super) apply: Apply,
     pub(super) deadline: Deadline,
     pub(super) latest_start: Deadline,
