@@ -45,6 +45,7 @@ pub mod unreadable;
 pub mod updates;
 pub mod users;
 pub mod wallet;
+mod warning;
 #[cfg(target_family = "wasm")]
 pub mod wasm;
 pub mod watch;

@@ -18,6 +18,8 @@ use wasm_bindgen::prelude::*;
 
 use crate::error::Result;
 
+mod console;
+
 #[wasm_bindgen(raw_module = "./transport.js")]
 extern "C" {
     /// Adds the default port to an endpoint without one.
@@ -48,6 +50,7 @@ pub(crate) fn blocking<T>(call: impl FnOnce() -> T) -> T {
 
 /// With `fetch` as the transport, which decides whom to trust.
 pub fn client_builder() -> ClientBuilder {
+    console::forward_warnings();
     client::Client::builder().transport(Arc::new(Fetch))
 }
 

@@ -75,6 +75,18 @@ test("instances share the wallet of a user", async () => {
   await assert.rejects(cluster.users(table, { key: randomBytes(32) }).open("ada"), { code: "wrong_key" });
 });
 
+test("a head that cannot be stored is a warning on the console", async (context) => {
+  const warn = context.mock.method(console, "warn", () => {});
+  let row;
+  const table = { read: async () => row, swap: (_user, _old, next) => Boolean((row = next)) };
+  const store = await cluster.users(table, { key: randomBytes(32) }).open("ada");
+  table.swap = () => assert.fail("the database is down");
+
+  await store.put("a", bytes("1"));
+
+  assert.match(warn.mock.calls[0].arguments[0], /saved state not stored/);
+});
+
 test("a deleted value is restored and purged", async () => {
   const [wallet] = await create();
   await wallet.keyValue().put("a", bytes("good"));

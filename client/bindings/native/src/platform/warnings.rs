@@ -1,15 +1,14 @@
 //! The library's subscriber of `tracing`. It passes the SDK's warnings to the program, and follows the spans of callers.
 
-use std::fmt::{self, Write};
 use std::sync::OnceLock;
 
-use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber, level_filters::LevelFilter};
+use tracing::{Event, Metadata, Subscriber, level_filters::LevelFilter};
 use tracing_core::span::Current;
 
 use super::{blocking, callers};
 use crate::error::CallbackError;
+use crate::warning::{is_warning, text_of};
 
 /// Receives the problems that fail no call, such as a state that could not be stored. It must not use a wallet.
 #[uniffi::export(callback_interface)]
@@ -33,7 +32,7 @@ impl Subscriber for Forwarder {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         match metadata.is_span() {
             true => metadata.name() == callers::SPAN_NAME,
-            false => *metadata.level() <= Level::WARN && metadata.target().starts_with("holdfast"),
+            false => is_warning(metadata),
         }
     }
 
@@ -42,15 +41,8 @@ impl Subscriber for Forwarder {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let mut message = String::new();
-        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
-            let _ = match field.name() {
-                "message" => write!(message, "{value:?}"),
-                name => write!(message, ", {name}={value:?}"),
-            };
-        });
         // A failure of the log has no place to go.
-        let _ = blocking(|| self.log.warn(message));
+        let _ = blocking(|| self.log.warn(text_of(event)));
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
