@@ -1,6 +1,7 @@
 """The calls of a back end: key-value, bound states, changing endpoints, and recoveries that distrust the cluster."""
 
 import asyncio
+import contextvars
 import json
 import threading
 import time
@@ -82,6 +83,26 @@ class Service(Test):
         wallet.key_value().put("a", bytes(300_000))
 
         self.assertEqual(threads, {threading.get_ident()})
+
+    def test_an_async_table_outlives_its_first_loop_and_the_context_of_its_caller(self):
+        request = contextvars.ContextVar("request", default=None)
+
+        class AsyncTable(Table):
+            async def read(self, user):
+                assert request.get() is None
+                return super().read(user)
+
+        async def connect():
+            return aio.Cluster(SETTINGS).users(table, options)
+
+        async def write(users):
+            await (await users.open("ada")).put("a", b"1")
+
+        table, options = AsyncTable(), holdfast.UsersOptions(key=bytes(32))
+        asyncio.run(write(asyncio.run(connect())))
+        request.set("of the caller")
+
+        self.assertEqual(cluster.users(table, options).open("ada").get("a").value, b"1")
 
     def test_a_head_that_cannot_be_stored_is_logged(self):
         table = Table()

@@ -127,6 +127,15 @@ class Process(Test):
         self.in_child(child)
         self.assertTrue(wallet.pull().is_unchanged)
 
+    def test_a_signal_handler_closes_the_watch_that_it_has_interrupted(self):
+        watch = create()[0].watch()
+        next(watch)
+        signal.signal(signal.SIGALRM, lambda *_: watch.close())
+
+        signal.setitimer(signal.ITIMER_REAL, 0.2)
+
+        self.assertEqual([event for event in watch if event.kind != holdfast.EventKind.ONLINE], [])
+
     def test_interrupted_calls_leave_no_descriptors(self):
         def time_out(*_):
             raise TimeoutError

@@ -1,5 +1,7 @@
 //! Credential files, their content and their status.
 
+use std::fmt;
+
 use client::credential::status::{Check, TrustAnchors};
 use client::credential::{self, Binding, Item};
 use client::{Class, Refusal};
@@ -19,6 +21,7 @@ pub struct FileItem {
 }
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(Display))]
 pub struct Credential {
     pub credential_type: String,
     pub issuer: Option<String>,
@@ -57,11 +60,26 @@ pub struct Refiled {
     pub is_portable: bool,
 }
 
+/// Hides the claims and the token.
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Credential of type {:?}", self.credential_type)
+    }
+}
+
 /// A device-bound file whose record another device has deleted or replaced.
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
+#[cfg_attr(not(target_family = "wasm"), uniffi::export(Display))]
 pub struct StrayFile {
     pub name: String,
     pub file: Vec<u8>,
+}
+
+/// Hides the content.
+impl fmt::Display for StrayFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StrayFile of {} bytes", self.file.len())
+    }
 }
 
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]

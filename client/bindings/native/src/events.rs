@@ -16,21 +16,25 @@ pub(crate) struct Events<T> {
 
 impl<T: Send + 'static> Events<T> {
     pub(crate) fn new(source: impl Stream<Item = Result<T>> + Send + 'static) -> Self {
+        let (source, end) = abortable(source);
         let on_runtime = stream::unfold(source.boxed(), |source| async {
-            let (event, rest) = run(source.into_future().map(Ok)).await.ok()?;
-            Some((event?, rest))
+            // The task drops a source that has ended, even if its caller is suspended.
+            let next = source.into_future().map(|(event, rest)| Ok(event.zip(Some(rest))));
+            run(next).await.ok()?
         });
-        let (stream, end) = abortable(on_runtime.fuse());
-        Self { stream: Mutex::new(stream.boxed()), end }
+        Self { stream: Mutex::new(on_runtime.fuse().boxed()), end }
     }
 
     pub(crate) async fn next(&self) -> Result<Option<T>> {
         self.stream.lock().await.next().await.transpose()
     }
 
+    /// Does not wait for a caller of [`Events::next`], which a signal handler of the same thread may have interrupted.
     pub(crate) async fn close(&self) -> Result<()> {
         self.end.abort();
-        *self.stream.lock().await = stream::empty().boxed();
+        if let Some(mut stream) = self.stream.try_lock() {
+            *stream = stream::empty().boxed();
+        }
         Ok(())
     }
 }

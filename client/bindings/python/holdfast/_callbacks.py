@@ -7,6 +7,7 @@ loop must not block, so their callbacks run on threads of the library.
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import inspect
 import logging
 import os
@@ -236,8 +237,10 @@ class Service:
             task = loop.create_task(finish())
             reply.cancel = lambda: loop.is_closed() or loop.call_soon_threadsafe(task.cancel)
 
-        loop = self._loops.get(os.getpid()) or _process.event_loop()
-        loop.call_soon_threadsafe(create_task)
+        given = self._loops.get(os.getpid())
+        loop = given if given and not given.is_closed() else _process.event_loop()
+        # In the caller's context, Django's `sync_to_async` would wait for the caller's thread, which waits for this task.
+        loop.call_soon_threadsafe(create_task, context=contextvars.Context())
 
     def sign(self, *arguments: bytes) -> Start:
         return partial(self._start, "sign", partial(_expect, bytes), arguments)

@@ -192,7 +192,7 @@ class Closing(Object):
 
 class BlockingClosing(Closing):
     def close(self) -> None:
-        """Ends the use of this object. Later calls fail."""
+        """Ends the use of this object. A store of `Users` or of a wallet stays usable, because it owns nothing."""
         if invocation := self._closing():
             run(Blocking(), invocation)
         self._creation = None
@@ -212,7 +212,7 @@ class ReleasedWallet(BlockingClosing):
 
 class AsyncClosing(Closing):
     async def close(self) -> None:
-        """Ends the use of this object. Later calls fail."""
+        """Ends the use of this object. A store of `Users` or of a wallet stays usable, because it owns nothing."""
         if invocation := self._closing():
             await run_async(Async(), invocation)
         self._creation = None
