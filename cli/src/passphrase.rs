@@ -143,7 +143,7 @@ fn without_line_end(text: &Secret) -> Secret {
 }
 
 /// Asks without an echo. `option` names the alternative for calls without a terminal.
-pub(crate) fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
+fn from_terminal(prompt: &str, option: &str) -> Result<Secret, Failure> {
     let typed = rpassword::prompt_password(prompt).map(|text| Secret::new(text.into_bytes()));
     typed.map_err(|error| match error.kind() {
         ErrorKind::UnexpectedEof => Failure::usage("nothing was entered, so nothing was done"),

@@ -1,5 +1,6 @@
 //! `holdfast kv`: key-value calls, with a secret file or a profile.
 
+mod prompt;
 mod read;
 mod secret_file;
 mod write;

@@ -130,17 +130,17 @@ fn on_a_terminal_a_put_asks_for_one_line() {
     let dev = Dev::start();
     let (file, _) = &create(&dev);
 
-    let Some(put) = on_terminal(&format!("kv put db --secret-file '{file}'"), "new\n") else {
+    let Some(put) = on_terminal(&format!("kv put db --secret-file '{file}'"), "n\tew\n") else {
         return testkit::skip(NO_TERMINAL);
     };
 
     put.done().shows(&["Value (one line): "]);
-    assert_eq!(kv(file, "get db").done().out, "new");
+    assert_eq!(kv(file, "get db").done().out, "n\tew");
 
     let pasted =
         on_terminal(&format!("kv put db --secret-file '{file}'"), "first\nsecond\n").unwrap();
     assert!(pasted.code == 2 && pasted.out.contains("several lines"), "{}", pasted.out);
-    assert_eq!(kv(file, "get db").done().out, "new");
+    assert_eq!(kv(file, "get db").done().out, "n\tew");
 }
 
 #[test]

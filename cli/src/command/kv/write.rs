@@ -1,10 +1,9 @@
 //! `kv put`, `kv delete` and `kv resolve`.
 
-use super::{EXIT_MISMATCH, EXIT_UNKNOWN, missing};
-use crate::{command::wallet::files, failure::Failure, output::Output, passphrase};
+use super::{EXIT_MISMATCH, EXIT_UNKNOWN, missing, prompt::ask_for_value};
+use crate::{command::wallet::files, failure::Failure, output::Output};
 use clap::builder::NonEmptyStringValueParser;
 use client::{ClientError, Doubt, KeyValue, TransactionError, Version, WriteError};
-use rustix::io::ioctl_fionread;
 use serde_json::json;
 use std::io::{self, IsTerminal};
 
@@ -53,7 +52,7 @@ pub(super) async fn put(store: &KeyValue, args: PutArgs, output: &Output) -> Res
 /// Reads the value from standard input. A terminal does not show it.
 fn read_value() -> Result<Vec<u8>, Failure> {
     let value = match io::stdin().is_terminal() {
-        true => ask_for_line()?,
+        true => ask_for_value()?,
         false => files::read("-".as_ref())?,
     };
     // A command that has failed writes nothing, and `echo` of an unset variable writes a line end.
@@ -63,24 +62,6 @@ fn read_value() -> Result<Vec<u8>, Failure> {
         ));
     }
     Ok(value)
-}
-
-fn ask_for_line() -> Result<Vec<u8>, Failure> {
-    let line = passphrase::from_terminal("Value (one line): ", "`< FILE`")?;
-
-    // The shell would show and run the further lines of a paste, so they are read here.
-    let mut rest = Vec::new();
-    let mut buffer = [0; 4096];
-    while ioctl_fionread(io::stdin()).is_ok_and(|pending| pending > 0) {
-        let Ok(count @ 1..) = rustix::io::read(io::stdin(), &mut buffer) else { break };
-        rest.extend_from_slice(&buffer[..count]);
-    }
-    if !rest.trim_ascii().is_empty() {
-        return Err(Failure::usage(
-            "the value has several lines, so nothing was stored; pass it with `< FILE`",
-        ));
-    }
-    Ok(line.expose().to_vec())
 }
 
 pub(super) async fn delete(
