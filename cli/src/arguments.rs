@@ -4,6 +4,7 @@
 //! line, and logs keep the errors of scripts.
 
 use crate::help;
+use base64::{Engine, prelude::BASE64_STANDARD};
 use clap::{
     Arg, ArgAction, Command, Parser,
     error::{ContextKind, ContextValue, ErrorKind},
@@ -13,7 +14,8 @@ use std::env;
 
 /// The beginnings of JSON, of PEM, and of a token or credential.
 const CONTENT_STARTS: [&str; 3] = ["{", "-----BEGIN", "eyJ"];
-const SECRET_LEN_MIN: usize = 8;
+const BASE64_LEN_MIN: usize = 100;
+const SECRET_LEN_MIN: usize = 6;
 const HIDDEN: &str = "***";
 const TIP: &str = "quote a value with spaces, and put `--` before a value that begins with a dash";
 
@@ -66,24 +68,31 @@ pub(crate) fn hide_secrets(mut message: String) -> String {
 }
 
 fn secrets_in(argument: &str) -> Vec<&str> {
-    let is_code = RecoveryCode::parse(argument).is_ok() || RevokerCode::parse(argument).is_ok();
-    let is_content =
-        argument.contains('\n') || CONTENT_STARTS.iter().any(|start| argument.starts_with(start));
-    if is_code || is_content {
-        // Messages change the ends of lines. A short line, such as a brace, would also match other text.
-        return argument
-            .lines()
-            .map(str::trim)
-            .filter(|line| line.len() >= SECRET_LEN_MIN)
-            .collect();
-    }
-    argument.split(',').filter_map(user_and_password).collect()
+    let mut secrets: Vec<&str> = match is_content(argument) {
+        // Messages change the ends of lines.
+        true => argument.lines().map(str::trim).collect(),
+        // A list of endpoints is split at its commas.
+        false => secrets_of_url(argument).flat_map(|secret| secret.split(',')).collect(),
+    };
+    // A short text, such as a brace, would also match other parts of a message.
+    secrets.retain(|secret| secret.len() >= SECRET_LEN_MIN);
+    secrets
 }
 
-fn user_and_password(url: &str) -> Option<&str> {
-    let (_, rest) = url.split_once("://")?;
-    let (user, _) = rest.rsplit_once('@')?;
-    user.contains(':').then_some(user)
+/// Whether an argument is a code, or the content of a file.
+fn is_content(argument: &str) -> bool {
+    let is_code = RecoveryCode::parse(argument).is_ok() || RevokerCode::parse(argument).is_ok();
+    let is_base64 = argument.len() >= BASE64_LEN_MIN && BASE64_STANDARD.decode(argument).is_ok();
+    let has_start = CONTENT_STARTS.iter().any(|start| argument.starts_with(start));
+    is_code || is_base64 || has_start || argument.contains('\n')
+}
+
+/// The user with the password, and the query.
+fn secrets_of_url(url: &str) -> impl Iterator<Item = &str> {
+    let after_scheme = url.split_once("://").map(|(_, rest)| rest);
+    let user = after_scheme.unwrap_or(url).rsplit_once('@').map(|(user, _)| user);
+    let query = after_scheme.and_then(|rest| rest.split_once('?')).map(|(_, query)| query);
+    user.filter(|user| user.contains(':')).into_iter().chain(query)
 }
 
 fn hide_typed_text(mut error: clap::Error) -> clap::Error {
