@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sync::record::Record;
 use types::{
-    MemberKind, Membership,
+    Membership, Right,
     limits::{BODY_MAX, GRANTEES_MAX},
 };
 
@@ -420,7 +420,7 @@ impl Holders {
     /// The device that asks for the copies comes first, so it gets one even if there are fewer copies than devices.
     pub(crate) fn of(membership: &Membership, asking: &str) -> Self {
         let devices =
-            membership.active_members().filter(|state| state.member.kind() == MemberKind::Device);
+            membership.active_members().filter(|state| state.member.may(Right::ChangeRecords));
         let mut devices = Vec::from_iter(devices.map(|state| state.id.to_string()));
         devices.sort_by_key(|id| id != asking);
         Self { wallet: membership.wallet().to_string(), links: membership.links(), devices }

@@ -164,6 +164,7 @@ impl Holder {
 
     async fn check_storable(&self, offer: &Offer, options: &ReceiveOptions) -> Result<()> {
         check_name(options)?;
+        self.locally(|wallet| Ok(wallet.records.check_may_commit()?)).await?;
         let Some(bound) = offer.credentials.iter().find(|offered| is_bound(offered, options))
         else {
             return Ok(());

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 
 use client::credential::Format::{Mdoc, SdJwtVc};
 use client::{
-    Access, Authorization, Class, Holder, HolderError, HolderOptions, ReceiveOptions, Received,
-    SharedWallet, Update,
+    Access, Authorization, Class, Client, Holder, HolderError, HolderOptions, Protection,
+    ReceiveOptions, Received, SharedWallet, Update,
 };
 use issuer::{DOC_TYPE, Flow, Format, OfferOptions, Settings, VCT};
 use tests::TestCluster;
@@ -144,4 +144,28 @@ async fn a_deferred_batch_is_collected_by_another_device() {
     assert_renewed(tablet.renew(&received.name).await);
     assert_presents(&world, &tablet, Format::SdJwt).await;
     assert_eq!(world.issuer.counters().batches, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reader_spends_no_offer_and_gets_no_copies_but_its_revocation_exposes_them() {
+    let world = World::with(1, Settings { batch_size: 4, ..Settings::default() }).await;
+    world.cluster.await_newest_level().await;
+    let (owner, link) = (new_wallet(&world.cluster).await, world.offer());
+    let state = owner.add_reader("reports").await.unwrap();
+    let client = Client::from_settings(&world.cluster.settings()).unwrap();
+    let reader = client.load(&state, &Protection::FileMode).await.unwrap();
+    let [holder, of_reader] =
+        [&owner, &reader].map(|it| it.holder(HolderOptions::default()).unwrap());
+
+    assert_fails(receive(&of_reader, &link).await, "usage", "is a reader");
+    let name = receive(&holder, &link).await.unwrap().remove(0).name;
+
+    // Without the user's permission, no copy is borrowed. The fourth one is the reserve.
+    for _ in 0..3 {
+        assert_presents(&world, &holder, Format::SdJwt).await;
+    }
+    let exposure = || owner.batch_info(&owner.get(&name).unwrap()).unwrap().unwrap().exposure;
+    assert_eq!(exposure(), None);
+    owner.revoke(reader.device()).await.unwrap();
+    assert!(exposure().is_some());
 }

@@ -81,7 +81,7 @@ pub(super) async fn recover(
     let (wallet, report) = recovery.open(options).await?;
     if !report.revoked.is_empty() {
         output.warning(&format!(
-            "the recovery revoked {}; `wallet add-device` writes a new file for each service that needs one",
+            "the recovery revoked {}; `wallet add-device` writes a new file for a service that writes, and `wallet add-reader` for one that only reads",
             revoked_devices(&report).join(", ")
         ));
     }

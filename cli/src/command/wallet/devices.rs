@@ -33,7 +33,10 @@ pub(super) struct RevokeArgs {
 
 pub(super) async fn list(profile: &ProfileArgs, output: &Output) -> Result<(), Failure> {
     if profile.secret_file()?.is_some() {
-        return profile.open_device().await?.inspect(|wallet| show(wallet, output));
+        let wallet = profile.open_device().await?;
+        // After a restore, this brings in the members that only the journal knows.
+        wallet.present_devices().await?;
+        return wallet.inspect(|wallet| show(wallet, output));
     }
     show(&profile.open_to_read()?, output)?;
     output
@@ -143,6 +146,12 @@ pub(super) async fn revoke(
             quoted(&args.device)
         ));
     }
+    for other in wallet.devices()?.iter().filter(|other| is_nameless(other)) {
+        output.warning(&format!(
+            "{} has no name here, and stays active; a restore may have lost its name, so revoke it by its id if it is not yours",
+            other.id
+        ));
+    }
     warn_of_unreadable(&wallet, output);
     renew::after_revocation(&wallet, &args.attester, output).await;
     renew::warn_of_exposures(&wallet, &[], output);
@@ -191,11 +200,14 @@ async fn find_and_revoke(
 fn revoked_meanwhile(before: &[Device], present: &[Device], text: &str) -> Option<MemberId> {
     let id = find(before, text).ok()?;
     let could_be_meant = |device: &Device| {
-        let is_nameless = device.kind == MemberKind::Device && device.name.is_none();
-        device.active && (is_called(device, text) || is_nameless && !has_prefix(&id, text))
+        device.active && is_called(device, text) || is_nameless(device) && !has_prefix(&id, text)
     };
     let is_revoked = present.iter().any(|device| device.id == id && !device.active);
     (is_revoked && !present.iter().any(could_be_meant)).then_some(id)
+}
+
+fn is_nameless(device: &Device) -> bool {
+    device.active && device.kind == MemberKind::Device && device.name.is_none()
 }
 
 fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use credentials::status::{Check, Status};
 use serde::{Deserialize, Serialize};
-use types::{MemberKind, Membership};
+use types::{MemberState, Membership, Right};
 
 use crate::credential::access::Loss;
 use crate::credential::batch::{Batch, Holders, Issue, Reading, Readings};
@@ -175,12 +175,11 @@ impl Survey {
         if held.batch.is_device_bound {
             return vec![(self.device.clone(), Some(true))];
         }
-        let links = if self.has_received(holders) { holders.links } else { 0 };
         let mut devices = Vec::from_iter(holders.devices.iter().map(|id| (id.clone(), None)));
         for state in self.membership.members() {
             let id = state.id.to_string();
-            let is_holder = state.member.kind() == MemberKind::Device
-                && state.revoked.is_none_or(|link| link > links);
+            let is_holder =
+                state.member.may(Right::ChangeRecords) && self.could_read(state, holders);
             match devices.iter_mut().find(|(known, _)| *known == id) {
                 Some((_, is_active)) => *is_active = Some(state.is_active()),
                 None if is_holder => devices.push((id, Some(state.is_active()))),
@@ -188,6 +187,12 @@ impl Survey {
             }
         }
         devices
+    }
+
+    /// Whether a member was not yet revoked when this wallet got the copies.
+    fn could_read(&self, state: &MemberState, holders: &Holders) -> bool {
+        let links = if self.has_received(holders) { holders.links } else { 0 };
+        state.revoked.is_none_or(|link| link >= links)
     }
 
     /// The number of known uses of each copy.
@@ -298,7 +303,13 @@ impl Survey {
     /// Whether a device that may have the keys and tokens was revoked.
     pub(crate) fn is_exposed(&self, held: &Held) -> bool {
         let has_revoked = |holders| {
+            // A reader has no share, but it can decrypt the keys.
+            let is_lost_reader = |state: &MemberState| {
+                state.member.is_reader() && !state.is_active() && self.could_read(state, holders)
+            };
             self.devices(held, holders).iter().any(|(_, is_active)| *is_active == Some(false))
+                || !held.batch.is_device_bound
+                    && self.membership.members().iter().any(is_lost_reader)
         };
         let content = &held.batch.content;
         let issue = content.upcoming.as_ref().or(content.issue.as_ref());

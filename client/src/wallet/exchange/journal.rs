@@ -31,7 +31,7 @@ impl Exchange {
     pub(crate) async fn pull_members(&mut self) -> Result<()> {
         self.finish_revocation().await?;
         self.pull().await?;
-        if self.commit_journal().await? {
+        if self.records.check_may_commit().is_ok() && self.commit_journal().await? {
             self.pull().await?;
         }
         Ok(())
