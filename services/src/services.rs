@@ -204,7 +204,7 @@ impl Services {
 
     /// Does a task for another node, and returns the encoded reply.
     pub async fn run_task(&self, request: TaskRequest) -> Result<Bytes> {
-        let Self { archives, keys, log, history, accounts, admin, .. } = self;
+        let Self { archives, keys, log, history, accounts, admin, wallets, .. } = self;
         let TaskRequest { group, wallet, actor, task, .. } = request;
         let group = GroupId(group);
         let wallet = || WalletId::parse(&wallet);
@@ -219,6 +219,9 @@ impl Services {
             Task::History(task) => history.history_here(wallet()?, task).await?.encode_to_vec(),
             Task::Writers(task) => history.writers_here(wallet()?, task).await?.encode_to_vec(),
             Task::Erasure(_) => history.erasure_here(wallet()?).await?.encode_to_vec(),
+            Task::AwaitSlot(wait_ms) => {
+                wallets.await_slot_here(wallet()?, wait_ms).await?.encode_to_vec()
+            }
             Task::Inspect(_) => history.inspect_here(wallet()?).await?.encode_to_vec(),
             Task::Extract(request) => {
                 Box::pin(admin.extract_here(wallet()?, actor, &request)).await?.encode_to_vec()

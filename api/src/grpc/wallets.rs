@@ -173,7 +173,7 @@ impl Handlers {
         deadline: Deadline,
     ) -> Reply<Frames<PullReply>> {
         if let Some(wait_ms) = prefer.commit_wait_ms {
-            Box::pin(self.wallets.await_slot(&session, Duration::from_millis(wait_ms))).await?;
+            Box::pin(self.wallets.await_slot(&session, wait_ms)).await?;
         }
         let permit = self.admit_pull(&session, prefer.is_brief).await?;
         let pull = self.wallets.pull(&session, request).await?;

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crypto::Session;
-use tokio::time::sleep;
+use proto::peer::task_request::Task;
+use tokio::time::{sleep, timeout};
 use types::{CheckedCommit, Commit, GroupId, MemberId, Right, WalletId};
 
-use super::Wallets;
 use super::contender::Contender;
 use super::turns::CallId;
+use super::{Wallets, write_queue};
 use crate::admission::keyed::KeyedPermit;
 use crate::admission::reserve::is_senior;
 use crate::error::{Code, RETRY_AFTER_MIN_MS, Result, ServiceError};
@@ -28,17 +29,30 @@ pub(super) const NOT_ITS_TURN: ServiceError = ServiceError::TooFast {
 };
 
 impl Wallets {
-    /// Lets a pull that announces a commit wait in the [queue](super::write_queue) of its wallet. Only the leader has one.
-    pub async fn await_slot(&self, session: &Session, patience: Duration) -> Result<()> {
-        let group = self.cx.group_of(&session.wallet)?;
-        if !self.cx.node.is_leader(group) {
+    /// Lets a pull that announces a commit wait in the [queue](super::write_queue) at the leader of its wallet.
+    pub async fn await_slot(&self, session: &Session, wait_ms: u64) -> Result<()> {
+        let wallet = session.wallet;
+        let reader = self.cx.node.replica(self.cx.group_of(&wallet)?)?;
+        let members = self.cx.read_rows(move || Ok(reader.membership(wallet)?)).await?;
+        if !members.is_some_and(|members| members.allows(&session.member, Right::ChangeRecords)) {
             return Ok(());
         }
-        let reader = self.cx.node.replica(group)?;
-        let members = self.cx.read_rows(move || Ok(reader.membership(session.wallet)?)).await?;
-        if members.is_some_and(|members| members.allows(&session.member, Right::ChangeRecords)) {
-            self.write_queues.await_slot(session.wallet, patience).await;
-        }
+
+        let patience = Duration::from_millis(wait_ms).min(write_queue::WAIT_MAX);
+        let wait_ms = patience.as_millis() as u32;
+        let slot = self.cx.at_wallet(
+            wallet,
+            "",
+            Task::AwaitSlot(wait_ms),
+            self.await_slot_here(wallet, wait_ms),
+        );
+        // The pull goes on without a slot if the leader is silent, or has an earlier version.
+        let _ = timeout(patience, slot).await;
+        Ok(())
+    }
+
+    pub(crate) async fn await_slot_here(&self, wallet: WalletId, wait_ms: u32) -> Result<()> {
+        self.write_queues.await_slot(wallet, Duration::from_millis(wait_ms.into())).await;
         Ok(())
     }
 

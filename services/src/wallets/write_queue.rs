@@ -1,8 +1,8 @@
 //! The queue of writers that have not built their commits yet.
 //!
 //! Each commit must follow the exact head. Of several writers that pull the same head, all but one lose, and pull again.
-//! So a writer announces its commit with its pull, and the leader answers such pulls one at a time, in their order. The
-//! next one is answered when a commit has moved the head, or after a [`SLOT`].
+//! So a writer announces its commit with its pull, and the leader gives such pulls a *slot* each, in their order. Other
+//! nodes ask it for theirs. The next slot begins when a commit has moved the head, or after a [`SLOT`].
 //!
 //! The queue only saves work. It holds back no commit, and a pull that finds it full or too slow is answered anyway.
 //! Its writer then races, and [turns](super::turns) keep it from starving.
@@ -20,7 +20,7 @@ use types::WalletId;
 /// The time in which a writer gets its pull, and brings its commit. A killed writer delays the others so long.
 const SLOT: Duration = Duration::from_millis(250);
 /// A client suspects a node after a second of silence.
-const WAIT_MAX: Duration = Duration::from_millis(750);
+pub(super) const WAIT_MAX: Duration = Duration::from_millis(750);
 /// Pulls that wait on a node, for all wallets. Each keeps its place among the node's requests.
 const WAITING_MAX: usize = 128;
 const WALLETS_MAX: NonZeroUsize = NonZeroUsize::new(1 << 12).unwrap();

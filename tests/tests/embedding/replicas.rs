@@ -170,13 +170,14 @@ async fn more_instances_than_a_member_has_watches_all_watch_and_write() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_puts_of_many_replicas_stand_in_line_instead_of_racing() {
-    const REPLICAS: usize = 8;
-    const EACH: usize = 10;
-    let cluster = ClusterPlan::of(1).with_metrics().start().await;
+    const REPLICAS: usize = 4;
+    const EACH: usize = 15;
+    let cluster = ClusterPlan::of(3).with_metrics().start().await;
     let (first, _) = create(&connect(&cluster), Storage::Memory, data_key()).await;
     let saved = first.save().unwrap();
     let replicas = (0..REPLICAS).map(async |number| {
-        let store = connect(&cluster).load(&saved, &data_key()).await.unwrap().key_value();
+        let of_one_node = Client::from_settings(&cluster.settings_at(number % 3)).unwrap();
+        let store = of_one_node.load(&saved, &data_key()).await.unwrap().key_value();
         for _ in 0..EACH {
             store.put(&number.to_string(), "value").await.unwrap();
         }
@@ -184,6 +185,8 @@ async fn the_puts_of_many_replicas_stand_in_line_instead_of_racing() {
 
     join_all(replicas).await;
 
-    let conflicts = cluster.metric(0, r#"holdfast_responses_total{code="conflict"}"#).await;
+    let conflicts =
+        (0..3).map(|node| cluster.metric(node, r#"holdfast_responses_total{code="conflict"}"#));
+    let conflicts: f64 = join_all(conflicts).await.into_iter().sum();
     assert!(conflicts < (REPLICAS * EACH / 2) as f64, "{conflicts} commits have lost a race");
 }
