@@ -53,10 +53,12 @@ fn is_put_of_a_flag(program: Command) -> bool {
     }
 }
 
-/// Hides the arguments that look like secrets in the message of a failure. Such a message names a path or an endpoint,
+/// Hides the arguments and variables that look like secrets in the message of a failure. Such a message names a path or an endpoint,
 /// in whose place a script may have passed a file's content.
 pub(crate) fn hide_secrets(mut message: String) -> String {
-    for argument in env::args_os().skip(1) {
+    let variables =
+        env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HOLDFAST_"));
+    for argument in env::args_os().skip(1).chain(variables.map(|(_, value)| value)) {
         let argument = argument.to_string_lossy();
         let option = argument.split_once('=').filter(|(name, _)| name.starts_with("--"));
         let value = option.map_or(&*argument, |(_, value)| value);
@@ -87,12 +89,13 @@ fn is_content(argument: &str) -> bool {
     is_code || is_base64 || has_start || argument.contains('\n')
 }
 
-/// The user with the password, and the query.
+/// The user with the password, and the query or fragment.
 fn secrets_of_url(url: &str) -> impl Iterator<Item = &str> {
-    let after_scheme = url.split_once("://").map(|(_, rest)| rest);
-    let user = after_scheme.unwrap_or(url).rsplit_once('@').map(|(user, _)| user);
-    let query = after_scheme.and_then(|rest| rest.split_once('?')).map(|(_, query)| query);
-    user.filter(|user| user.contains(':')).into_iter().chain(query)
+    let after_scheme = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let user =
+        after_scheme.rsplit_once('@').map(|(user, _)| user).filter(|user| user.contains(':'));
+    let query = url.split_once(['?', '#']).filter(|(address, _)| address.contains(':'));
+    user.into_iter().chain(query.map(|(_, query)| query))
 }
 
 fn hide_typed_text(mut error: clap::Error) -> clap::Error {

@@ -225,6 +225,8 @@ fn a_reader_is_added_after_a_warning_and_reads_until_it_is_revoked_by_its_name()
         change.fails(2, &["this is a reader"]);
     }
     wallet(owner, "devices").done().shows(&["reader        active                reports"]);
+    wallet(reader, "devices").done().shows(&["reader        active, this device   reports"]);
+    wallet(reader, "history").done();
     wallet(owner, "history").done().shows(&["add reader "]);
     wallet(owner, "revoke reports").done();
     kv(reader, "get db").fails(1, &["revoked"]);

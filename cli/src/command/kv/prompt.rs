@@ -4,7 +4,7 @@
 
 use crate::failure::Failure;
 use rustix::termios::{
-    LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
+    InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
 use std::io::{self, Stdin, Write};
 
@@ -22,8 +22,12 @@ pub(super) fn ask_for_value() -> Result<Vec<u8>, Failure> {
     restored.map_err(io::Error::from)?;
 
     let (first, rest) = lines?;
-    let problem = if first.contains(&CTRL_C) {
-        "the input was interrupted"
+    if first.contains(&CTRL_C) {
+        return Err(Failure::usage("the input was interrupted, so nothing was stored"));
+    }
+    // Keys such as the arrows send control characters, which the user cannot see.
+    let problem = if first.iter().any(|byte| byte.is_ascii_control() && !b"\t\n".contains(byte)) {
+        "the value has a control character"
     } else if !rest.trim_ascii().is_empty() {
         "the value has several lines"
     } else if first.len() >= LINE_BYTES_MAX {
@@ -39,6 +43,7 @@ fn read_hidden(terminal: &Stdin, mut modes: Termios) -> io::Result<(Vec<u8>, Vec
     // Ctrl-C ends the line instead of the process, so that the echo always returns.
     modes.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     modes.local_modes.insert(LocalModes::ICANON);
+    modes.input_modes.insert(InputModes::IUTF8);
     modes.special_codes[SpecialCodeIndex::VEOL] = CTRL_C;
     tcsetattr(terminal, OptionalActions::Now, &modes)?;
     write!(io::stderr(), "Value (one line): ")?;

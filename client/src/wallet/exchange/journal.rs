@@ -29,9 +29,12 @@ pub(crate) fn continue_pull(
 impl Exchange {
     /// Pulls the present members, before a change that depends on them. Completes a revocation in progress first.
     pub(crate) async fn pull_members(&mut self) -> Result<()> {
+        if self.records.check_may_commit().is_err() {
+            return self.pull().await.map(drop);
+        }
         self.finish_revocation().await?;
         self.pull().await?;
-        if self.records.check_may_commit().is_ok() && self.commit_journal().await? {
+        if self.commit_journal().await? {
             self.pull().await?;
         }
         Ok(())
