@@ -185,8 +185,9 @@ async fn the_puts_of_many_replicas_stand_in_line_instead_of_racing() {
 
     join_all(replicas).await;
 
-    let conflicts =
-        (0..3).map(|node| cluster.metric(node, r#"holdfast_responses_total{code="conflict"}"#));
+    let conflicts = (0..3).map(|node| {
+        cluster.metric(node, r#"holdfast_requests_total{method="Wallets/Push",code="conflict"}"#)
+    });
     let conflicts: f64 = join_all(conflicts).await.into_iter().sum();
     assert!(conflicts < (REPLICAS * EACH / 2) as f64, "{conflicts} commits have lost a race");
 }
