@@ -53,8 +53,8 @@ fn is_put_of_a_flag(program: Command) -> bool {
     }
 }
 
-/// Hides the arguments and variables that look like secrets in the message of a failure. Such a message names a path or an endpoint,
-/// in whose place a script may have passed a file's content.
+/// Hides the arguments and variables that look like secrets in the message of a failure. Such a message names a path or
+/// an endpoint, in whose place a script may have passed a file's content.
 pub(crate) fn hide_secrets(mut message: String) -> String {
     let variables =
         env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("HOLDFAST_"));
@@ -95,7 +95,8 @@ fn secrets_of_url(url: &str) -> impl Iterator<Item = &str> {
     let user =
         after_scheme.rsplit_once('@').map(|(user, _)| user).filter(|user| user.contains(':'));
     let query = url.split_once(['?', '#']).filter(|(address, _)| address.contains(':'));
-    user.into_iter().chain(query.map(|(_, query)| query))
+    // A query with an `@` overlaps the user, so it must be hidden first.
+    query.map(|(_, query)| query).into_iter().chain(user)
 }
 
 fn hide_typed_text(mut error: clap::Error) -> clap::Error {

@@ -86,6 +86,7 @@ fn no_error_repeats_a_secret_that_stands_in_the_wrong_place() {
         "kv create --secret-file x --endpoints https://127.0.0.1:1/?token=hunter2",
         &format!("kv get db --profile {}", "hunter2A".repeat(13)),
         "kv create --secret-file x --endpoints 127.0.0.1:1#hunter2",
+        "kv create --secret-file x --endpoints https://127.0.0.1:1?user=ada@example&token=hunter2",
         "wallet set licence hunter2",
         "wallet recover hunter2",
         "wallet recover --code-file hunter2",
