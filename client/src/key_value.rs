@@ -31,7 +31,7 @@ pub use watch::KeyValueEvent;
 
 use transaction::{check_listing, check_name};
 
-/// The only method that writes whatever the entry holds.
+/// The name of the only method that writes without a condition.
 const PUT: &str = "put";
 
 /// The records of a wallet by name. A write is stored in the cluster when it returns, and a read sees every write that
