@@ -24,6 +24,8 @@ mod form;
 pub(super) mod index;
 mod kept;
 mod merge;
+#[cfg(not(feature = "credentials"))]
+mod opaque_credentials;
 mod placeholders;
 mod replica;
 mod scope_log;

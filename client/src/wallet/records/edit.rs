@@ -78,13 +78,16 @@ impl Records {
             return self.write_edit(edit);
         };
         let deletion = leaving.map(|leaving| self.deletion(leaving)).transpose()?.flatten();
+        let is_withdrawn = deletion.is_some();
+        changes.push((former_id, deletion));
+        let edit = Edit { before: present, changes: &changes, origin, deleted_file: None };
+        // A refused edit must announce nothing.
+        self.check_edit(&edit)?;
         self.batch(|records| {
-            if deletion.is_some() {
+            if is_withdrawn {
                 records.announce_withdrawal(&former_id)?;
             }
-            changes.push((former_id, deletion));
-            let edit = Edit { before: present, changes: &changes, origin, deleted_file: None };
-            records.write_edit(edit)
+            Ok(records.local.write_edit(edit)?)
         })
     }
 
@@ -140,8 +143,18 @@ impl Records {
     }
 
     fn write_edit(&self, edit: Edit<'_>) -> Result<()> {
-        self.check_may_commit()?;
+        self.check_edit(&edit)?;
         Ok(self.local.write_edit(edit)?)
+    }
+
+    #[cfg_attr(
+        feature = "credentials",
+        expect(unused_variables, reason = "it may change any record")
+    )]
+    fn check_edit(&self, edit: &Edit<'_>) -> Result<()> {
+        #[cfg(not(feature = "credentials"))]
+        super::opaque_credentials::check_untouched(edit)?;
+        self.check_may_commit()
     }
 
     /// The id and the base version for a record whose name shows nothing. It reuses the id of a record with this name

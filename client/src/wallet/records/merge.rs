@@ -53,6 +53,10 @@ impl Records {
 
         // A whole history may have parted from the known one at any head.
         let continues_known = links.len() < known.membership.links() as usize;
+        #[cfg(not(feature = "credentials"))]
+        if continues_known {
+            super::opaque_credentials::drop_survivors(&removed, &mut changes);
+        }
         let heads = PulledHeads {
             local: &self.local,
             sent,
