@@ -26,8 +26,10 @@ pub(crate) mod first;
 use assembler::{LINKS_MAX, limit};
 use download::Download;
 
-/// Maximum silence on a watch stream. A longer silence means that the connection is broken.
-const WATCH_SILENCE: Duration = Duration::from_secs(120);
+/// Maximum silence on a watch stream, whose node sends a frame every ten seconds. Pings find a dead connection within
+/// 15 seconds, but `fetch` has none.
+const WATCH_SILENCE: Duration =
+    Duration::from_secs(if cfg!(target_family = "wasm") { 12 } else { 120 });
 
 /// A device gets as many head hashes as a healing commit can return.
 pub(crate) const FOR_DEVICE: Prefer = Prefer::recent(BETWEEN_MAX as u64);
@@ -165,7 +167,11 @@ pub(crate) async fn watch(
             opened => {
                 let frames =
                     client.nodes().monitor_stream(node, opened.inspect_err(&reconnect)?)?;
+                let (client, wallet) = (client.clone(), session.wallet);
                 return Ok(Changes {
+                    leave_node: Box::new(move || {
+                        client.fail_over(node, Some(&wallet), &Failure::timeout());
+                    }),
                     frames: frames.inspect_err(reconnect).boxed(),
                     download: download.into(),
                 });
@@ -178,12 +184,15 @@ pub(crate) async fn watch(
 pub(crate) struct Changes {
     frames: Frames,
     download: Box<Download>,
+    leave_node: Box<dyn Fn() + Send + Sync>,
 }
 
 impl Changes {
-    /// Waits for the next complete pull.
+    /// Waits for the next complete pull. After a silence, it fails as `deadline_exceeded`, and the client prefers another
+    /// node.
     pub(crate) async fn next(&mut self) -> Result<Result<Received>, Status> {
-        within(WATCH_SILENCE, self.download.receive(&mut self.frames)).await?
+        let received = within(WATCH_SILENCE, self.download.receive(&mut self.frames)).await;
+        received.inspect_err(|_| (self.leave_node)())?
     }
 }
 

@@ -208,7 +208,12 @@ impl Local {
 
     /// Waits for a store that writes asynchronously.
     pub(crate) async fn flush(&self) -> Result<()> {
-        Ok(self.tables.0.flush().await?)
+        let flushed = self.tables.0.flush().await;
+        if flushed.is_err() {
+            // The store may have undone changes of the user.
+            self.shared.edits.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(flushed?)
     }
 
     /// Sets whether changes wait for [`Local::sync`] before they reach the disk. They can be read at once. A process

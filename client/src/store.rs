@@ -96,6 +96,9 @@ pub trait Store: Send + Sync {
     fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), StoreError>;
 
     /// Completes when all durable writes survive a crash.
+    ///
+    /// After a failure, the store may keep the writes for the next flush. Or it may return to the state of the last
+    /// successful flush, and must then also fail the other flushes that are waiting.
     fn flush(&self) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async { Ok(()) })
     }

@@ -10,10 +10,11 @@ use std::time::Duration;
 use futures::future::{Either, select};
 use sync::verify::Received;
 use tokio::sync::watch;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::{Core, finish_sync};
 use crate::client::{Client, Retries};
+use crate::deadline::Deadline;
 use crate::error::{Class, ClientError, Result, Unavailable, Usage};
 use crate::fetch::{self, Held};
 use crate::local::{Known, MergeReport};
@@ -24,6 +25,8 @@ use crate::wallet::records::store::PullReport;
 
 /// Shorter failures, such as the election of a leader, are not reported.
 const OFFLINE_AFTER: Duration = Duration::from_secs(1);
+/// After a silent stream, the watch is offline unless a node shows a sign of life so soon.
+const PROBE_SILENCE: Duration = Duration::from_secs(2);
 
 /// News of a [`Follower`].
 #[derive(Clone)]
@@ -48,6 +51,8 @@ impl Progress {
 pub(crate) enum Source {
     #[default]
     Pull,
+    /// A pull that gives up early.
+    Probe,
     NewStream,
     Stream {
         frames: fetch::Changes,
@@ -79,8 +84,8 @@ impl Follower {
     pub(crate) async fn next(&mut self) -> Result<Progress> {
         loop {
             let mut clients = self.clients.clone();
-            let next_pull_heals =
-                !matches!(self.source, Source::Pull) && self.core.healing.is_allowed();
+            let next_pull_heals = !matches!(self.source, Source::Pull | Source::Probe)
+                && self.core.healing.is_allowed();
             let round = match select(pin!(clients.changed()), Box::pin(self.round())).await {
                 Either::Left(_) => None,
                 Either::Right((round, _)) => Some(round),
@@ -122,16 +127,28 @@ impl Follower {
                 self.pull().await?;
                 false
             }
+            Source::Probe => {
+                self.source = Source::NewStream;
+                Deadline::of_silence(PROBE_SILENCE).scope(self.pull()).await?;
+                false
+            }
             Source::NewStream => return self.open_stream().await,
             Source::Stream { mut frames, held, is_live } => {
                 let received = match frames.next().await {
                     Ok(received) => received?,
-                    Err(status) => return self.broken(&status),
+                    Err(status) => {
+                        self.failing_since.get_or_insert_with(Instant::now);
+                        if status.code() == Code::DeadlineExceeded {
+                            self.source = Source::Probe;
+                        }
+                        return self.broken(&status);
+                    }
                 };
                 let head = received.head;
                 let next =
                     Held { head: Some((head.head().seq, head.hash())), links: head.head().links };
                 self.store(held, received).await?;
+                self.flush().await?;
                 self.source = Source::Stream { frames, held: next, is_live: true };
                 self.pulls = 0;
                 is_live
@@ -179,6 +196,11 @@ impl Follower {
         Ok(())
     }
 
+    /// A store that fails may undo the change, so the watch is offline until it has fetched the change again.
+    async fn flush(&mut self) -> Result<()> {
+        Ok(self.core.records().local.flush().await?)
+    }
+
     /// Shares no pull with other calls, because the client of a watch gives up sooner than theirs.
     async fn pull(&mut self) -> Result<()> {
         let Core { exchange, healing, .. } = &mut self.core;
@@ -188,7 +210,8 @@ impl Follower {
             pulled = exchange.pull().await;
             healing.take_events(exchange);
         }
-        pulled.map(drop)
+        pulled?;
+        self.flush().await
     }
 
     /// Fails with the refusal behind the end of a stream, if there is one.
@@ -227,7 +250,7 @@ fn is_blocked(error: &ClientError) -> bool {
 pub(crate) fn reason(error: &ClientError) -> String {
     match error {
         ClientError::Unavailable(Unavailable::NotDone { last, .. }) => last.clone(),
-        error => error.to_string(),
+        error => types::text::with_causes(error),
     }
 }
 

@@ -260,6 +260,8 @@ impl<T> Reader<T> {
         let (_, Core { mut exchange, .. }) = self.wallet.begin()?;
         let steps = exchange.steps.clone();
         let look = async {
+            // A reader must not see a head that the store then undoes. The task reports a failure.
+            let _ = exchange.records.local.flush().await;
             exchange.resume().await?;
             let (progress, is_new) = {
                 let news = self.feed.borrow_and_update();
