@@ -4,20 +4,28 @@ use std::fmt;
 
 use crate::error::Usage;
 
+const NEEDS_TLS: &str = "it does not begin with https://";
+
 /// Address of one node, `https://HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     host: String,
     port: u16,
+    has_tls: bool,
 }
 
 impl Endpoint {
     /// Parses `https://HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address. Fails with
     /// [`Usage::Endpoint`] with the reason.
+    ///
+    /// In WebAssembly, a proxy on a loopback address may have `http://`, as the page of a development server has.
     pub fn parse(url: &str) -> Result<Self, Usage> {
         let refuse = |problem| Usage::Endpoint { url: url.chars().take(200).collect(), problem };
-        let rest = url.trim().strip_prefix("https://");
-        let rest = rest.ok_or_else(|| refuse("it does not begin with https://"))?;
+        let (has_tls, rest) = match url.trim().split_once("://") {
+            Some(("https", rest)) => (true, rest),
+            Some(("http", rest)) if cfg!(target_family = "wasm") => (false, rest),
+            _ => return Err(refuse(NEEDS_TLS)),
+        };
         let authority = rest.strip_suffix('/').unwrap_or(rest);
         if authority.contains(['/', '?', '#']) {
             return Err(refuse("a path follows the port, and nodes are reached without one"));
@@ -33,7 +41,12 @@ impl Endpoint {
         if rustls_pki_types::ServerName::try_from(bare).is_err() {
             return Err(refuse("the host is neither a name nor an address"));
         }
-        Ok(Self { host: bare.to_owned(), port })
+
+        let endpoint = Self { host: bare.to_owned(), port, has_tls };
+        if !has_tls && !endpoint.is_loopback() {
+            return Err(refuse(NEEDS_TLS));
+        }
+        Ok(endpoint)
     }
 
     /// The host name or address that the node's certificate must contain.
@@ -47,7 +60,6 @@ impl Endpoint {
     }
 
     /// Whether the host is `localhost` or a loopback address.
-    #[cfg(not(target_family = "wasm"))]
     pub(crate) fn is_loopback(&self) -> bool {
         let address = self.host.parse::<std::net::IpAddr>();
         address.map_or(self.host.eq_ignore_ascii_case("localhost"), |address| address.is_loopback())
@@ -64,7 +76,8 @@ impl Endpoint {
 
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "https://{}", self.authority())
+        let scheme = if self.has_tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}", self.authority())
     }
 }
 

@@ -12,6 +12,7 @@ fn invalid_endpoints_are_refused_with_the_reason() {
     for (url, reason) in [
         ("", "https://"),
         ("http://a:1", "https://"),
+        ("http://localhost:1", "https://"),
         ("https://a", "port is missing"),
         ("https://a:0", "port is not a number"),
         ("https://a:99999", "port is not a number"),
