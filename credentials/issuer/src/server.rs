@@ -1,6 +1,7 @@
 //! The routes for wallets and for the controls, and a server on loopback.
 //!
-//! The controls have no authentication. They refuse requests with an `Origin`, so that web pages cannot call them.
+//! Pages of any origin may call the routes for wallets, which use no cookies. The controls have no authentication.
+//! They refuse requests with an `Origin`, so that web pages cannot call them.
 
 use std::future::ready;
 use std::net::Ipv4Addr;
@@ -27,6 +28,12 @@ use crate::{credential, metadata, oauth, signer};
 
 const BODY_MAX: usize = 256 << 10;
 const REFUSALS_MAX: usize = 1000;
+
+const ANY_ORIGIN: [(&str, &str); 3] = [
+    ("access-control-allow-origin", "*"),
+    ("access-control-allow-headers", "authorization, *"),
+    ("access-control-expose-headers", "*"),
+];
 
 type Endpoint = fn(&mut Call<'_>) -> Outcome;
 
@@ -64,6 +71,7 @@ impl Issuer {
                     ready(issuer.call(endpoint, &uri, &headers, &body))
                 },
             )
+            .options(|| ready((StatusCode::NO_CONTENT, ANY_ORIGIN)))
         };
         let (get, send) = (|it| route(MethodFilter::GET, it), |it| route(MethodFilter::POST, it));
         let known = |name| format!("/.well-known/{name}{}", self.path);
@@ -102,7 +110,8 @@ impl Issuer {
             (status, challenge, body).into_response()
         });
         let nonce = state.mint(Handle::DpopNonce, SHORT_S);
-        ([("dpop-nonce", nonce.as_str()), ("cache-control", "no-store")], response).into_response()
+        let headers = [("dpop-nonce", nonce.as_str()), ("cache-control", "no-store")];
+        (headers, ANY_ORIGIN, response).into_response()
     }
 }
 
