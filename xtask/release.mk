@@ -6,7 +6,7 @@ BINDINGS_PROFILE ?= release
 .PHONY: bindings release release-tag release-tools release-program release-pack release-check release-draft reproduce
 
 bindings: setup ## the packages for Python, Kotlin, Swift and TypeScript, in target/packages; LANGUAGES="python swift" for some
-	cargo build --locked --profile $(BINDINGS_PROFILE) --package holdfast-ffi
+	$(if $(filter-out typescript,$(LANGUAGES)),cargo build --locked --profile $(BINDINGS_PROFILE) --package holdfast-ffi)
 	for language in $(LANGUAGES); do \
 	    bash client/bindings/build.sh $$language target/$(BINDINGS_PROFILE) target/packages/$$language; \
 	done

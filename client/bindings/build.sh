@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
 # Builds the package of one language: build.sh python|kotlin|swift|typescript BUILD_DIRECTORY OUT
 #
-# BUILD_DIRECTORY is that of a profile, such as target/release, with the crate `ffi`. Compilers that are missing
-# come from rustup, or from conda-forge with micromamba. Without one, Kotlin and Swift are generated only.
+# BUILD_DIRECTORY is that of a profile, such as target/release, with the crate `ffi`. TypeScript does not use it, and
+# is always optimised. Compilers that are missing come from rustup, or from conda-forge with micromamba. Without one,
+# Kotlin and Swift are generated only.
 set -euo pipefail
-language=$1 build=$(realpath "$2")
+language=$1 build=$(realpath -m "$2")
 mkdir -p "$3"
 out=$(realpath "$3")
 cd "$(dirname "$0")"
 cp -r "$language"/* "$out"
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/holdfast"
+mkdir -p "$cache"
 
 say() { printf 'bindings: %s\n' "$*" >&2; }
 
@@ -37,6 +39,18 @@ generate() {
     run_generator generate "$build/deps/libholdfast_ffi.so" --language "$language" --no-format --out-dir "$1" \
         --config native/uniffi.toml
     strip -o "$1/libholdfast_ffi.so" "$build/deps/libholdfast_ffi.so"
+}
+
+# compile_wasm DIRECTORY FEATURES: writes a module there, with the code that calls it.
+compile_wasm() {
+    local generated
+    # The build script of the crate generates facade.ts.
+    generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --release --package holdfast-wasm --features "$2" \
+        --config wasm/small.toml --target "$target" --target-dir "$cache/wasm" \
+        --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
+    run_generator wasm "$cache/wasm/$target/release/holdfast_wasm.wasm" "$1"
+    cp "$generated/facade.ts" "$1"
+    wasm-opt -Oz "$1/holdfast_wasm_bg.wasm" -o "$1/holdfast_wasm_bg.wasm"
 }
 
 case $language in
@@ -70,20 +84,17 @@ case $language in
         fi
         ;;
     typescript)
-        target=wasm32-unknown-unknown kind=$(basename "$build")
+        target=wasm32-unknown-unknown
         [ -d "$(rustc --print target-libdir --target $target)" ] ||
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
-        # The build script of the crate generates facade.ts.
-        generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --package holdfast-wasm --config wasm/small.toml \
-            --target $target --profile "${kind/debug/dev}" --target-dir "$cache/wasm" \
-            --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
-        cp "$generated/facade.ts" ../../LICENSE "$out"
-        run_generator wasm "$cache/wasm/$target/$kind/holdfast_wasm.wasm" "$out"
-        if [ "$kind" = release ]; then
-            from_conda binaryen binaryen=121 || type wasm-opt >/dev/null
-            wasm-opt -Oz "$out/holdfast_wasm_bg.wasm" -o "$out/holdfast_wasm_bg.wasm"
-        fi
-        bash typescript/pack.sh "$out" "$kind"
+        from_conda binaryen binaryen=121 || type wasm-opt >/dev/null
+        # Both modules pass through one file in the cache.
+        exec 7>"$cache/wasm.lock"
+        flock 7
+        compile_wasm "$out/light-sources" ""
+        compile_wasm "$out" full
+        cp ../../LICENSE "$out"
+        bash typescript/pack.sh "$out"
         ;;
 esac

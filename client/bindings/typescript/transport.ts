@@ -3,17 +3,20 @@
 //
 // Messages pass through in pieces, so the client refuses one that is too large before it is buffered.
 
+import { diagnose, type Party } from "./diagnosis.js";
+
 const CONTENT_TYPE = "application/grpc-web";
 /** A frame begins with one byte of flags and four of length. */
 const PREFIX_BYTES = 5;
 const TRAILERS_FLAG = 0x80;
 const TRAILERS_MAX_BYTES = 64 << 10;
 
-/** Returns the endpoint as `https://HOST:PORT`. The client reports why anything else is invalid. */
+/** Returns the endpoint with its port. The client reports why anything else is invalid. */
 export function withPort(endpoint: string): string {
   try {
-    const { href, host, hostname, port } = new URL(endpoint);
-    return href === `https://${host}/` ? `https://${hostname}:${port || 443}` : endpoint;
+    const { href, protocol, host, hostname, port } = new URL(endpoint);
+    const usualPort = protocol === "http:" ? 80 : 443;
+    return href === `${protocol}//${host}/` ? `${protocol}//${hostname}:${port || usualPort}` : endpoint;
   } catch {
     return endpoint;
   }
@@ -43,11 +46,12 @@ export class Call {
   }
 }
 
-function send(party: string, url: string, request: RequestInit): Promise<Response> {
-  return fetch(url, request).catch((error) => {
-    const advice = "location" in globalThis ? `; check that the ${party} is up and allows this origin` : "";
-    throw new Error(`${error.cause?.message || error.cause?.code || error.message}${advice}`);
-  });
+async function send(party: Party, url: string, request: RequestInit): Promise<Response> {
+  try {
+    return await fetch(url, request);
+  } catch (error) {
+    throw request.signal?.aborted ? error : new Error(await diagnose(party, url, error));
+  }
 }
 
 /** After a garbage collection, Node.js can miss the signal, and would keep the connection and the process alive. */

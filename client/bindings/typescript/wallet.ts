@@ -38,6 +38,11 @@ export class Wallet {
     this.#wallet = wallet;
   }
 
+  /** Keeps Vue from wrapping it in a proxy, which has no private fields. */
+  get [Symbol.toStringTag](): "Wallet" {
+    return "Wallet";
+  }
+
   /** Creates a wallet. `showCode` gets the recovery code before the cluster accepts it. */
   static async create(
     endpoints: string[],

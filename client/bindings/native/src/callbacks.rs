@@ -30,6 +30,7 @@ pub trait DeviceKeys: Send + Sync {
 }
 
 /// Supplies the attestations of the wallet provider, and signs with the attested P-256 keys.
+#[cfg(feature = "full")]
 #[cfg_attr(not(target_family = "wasm"), uniffi::export(callback_interface))]
 #[async_trait]
 pub trait Attester: Send + Sync {
@@ -47,6 +48,7 @@ pub trait Attester: Send + Sync {
 }
 
 /// An issuer's demand for attested keys. An empty list accepts any value.
+#[cfg(feature = "full")]
 #[cfg_attr(not(target_family = "wasm"), derive(uniffi::Record))]
 pub struct KeyRequest {
     pub issuer: String,
@@ -85,6 +87,7 @@ pub trait Store: Send + Sync {
     /// Applies all changes in their order, or none. Reads see them at once.
     fn write(&self, changes: Vec<RowChange>, is_durable: bool) -> Result<(), CallbackError>;
 
-    /// Completes when the durable writes, and all before them, survive a crash.
+    /// Completes when the durable writes, and all before them, survive a crash. After a failure, the store may return
+    /// to the state of the last successful flush, and must then also fail the other flushes that are waiting.
     async fn flush(&self) -> Result<(), CallbackError>;
 }

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use client::{AccessError, Class, Doubt, HolderError};
+use client::{AccessError, Class, Doubt};
 
 pub(crate) type Result<T, E = SdkError> = std::result::Result<T, E>;
 
@@ -48,9 +48,10 @@ impl<E: Into<AccessError>> From<E> for SdkError {
 }
 
 /// A second `From` would overlap with the one above.
-pub(crate) fn of_holder(error: HolderError) -> SdkError {
+#[cfg(feature = "full")]
+pub(crate) fn of_holder(error: client::HolderError) -> SdkError {
     match error {
-        HolderError::Wallet(error) => error.into(),
+        client::HolderError::Wallet(error) => error.into(),
         error => SdkError::new(error.class(), error.code(), &error),
     }
 }

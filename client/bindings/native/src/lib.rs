@@ -14,13 +14,16 @@ pub mod account;
 pub mod audit;
 pub mod callbacks;
 pub mod cluster;
+#[cfg(feature = "full")]
 pub mod credentials;
 pub mod error;
 mod events;
 pub mod extract;
 #[cfg(not(target_family = "wasm"))]
 pub mod files;
+#[cfg(feature = "full")]
 pub mod holder;
+#[cfg(feature = "full")]
 pub mod issuance;
 pub mod key_value;
 pub mod keys;
@@ -30,6 +33,7 @@ pub mod members;
 pub mod pairing;
 #[cfg(not(target_family = "wasm"))]
 pub mod platform;
+#[cfg(feature = "full")]
 pub mod presentation;
 pub mod records;
 pub mod recovery;
@@ -39,9 +43,11 @@ pub mod session;
 pub mod storage;
 pub mod synchronization;
 pub mod transaction;
+#[cfg(feature = "full")]
 pub mod transfer;
 pub mod undo;
 pub mod unreadable;
+#[cfg(feature = "full")]
 pub mod updates;
 pub mod users;
 pub mod wallet;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use client::{Authority, Handle, Keep, RecoveryCode, RevokerCode};
+use client::{Authority, Keep, RecoveryCode, RevokerCode};
 use futures::lock::Mutex;
 
 use crate::callbacks::{CodeDisplay, announce};
@@ -15,6 +15,7 @@ use crate::storage::Storage;
 use crate::wallet::{SharedWallet, on_runtime};
 
 /// Six random words.
+#[cfg(feature = "full")]
 #[cfg_attr(not(target_family = "wasm"), uniffi::export)]
 pub fn propose_passphrase() -> String {
     client::propose_passphrase().to_string()
@@ -87,6 +88,7 @@ pub struct Recovery {
 
 enum Secret {
     Code(RecoveryCode),
+    #[cfg(feature = "full")]
     Passphrase(client::PassphraseAccess),
 }
 
@@ -94,6 +96,7 @@ impl Recovery {
     fn prepare(&self, storage: &Storage) -> Result<client::Recovery> {
         let recovery = match &*self.secret {
             Secret::Code(code) => self.client.recovery(storage.0.clone(), code),
+            #[cfg(feature = "full")]
             Secret::Passphrase(access) => {
                 client::Recovery::by_passphrase(storage.0.clone(), access)?
             }
@@ -117,12 +120,13 @@ impl Cluster {
     }
 
     /// Makes one attempt with the recovery passphrase. The cluster counts failures.
+    #[cfg(feature = "full")]
     pub async fn passphrase_access(
         &self,
         handle: String,
         passphrase: String,
     ) -> Result<Recovery, SdkError> {
-        let (client, handle) = (self.0.clone(), Handle::parse(&handle).map_err(invalid)?);
+        let (client, handle) = (self.0.clone(), client::Handle::parse(&handle).map_err(invalid)?);
         run(async move {
             let access = client.passphrase_access(&handle, &passphrase).await?;
             Ok(Recovery { client, secret: Secret::Passphrase(access).into(), oldest: None })
@@ -200,6 +204,7 @@ impl SharedWallet {
         on_runtime!(self, |wallet| {
             let authority = match &*secret {
                 Secret::Code(code) => Authority::Code(code),
+                #[cfg(feature = "full")]
                 Secret::Passphrase(access) => Authority::Passphrase(access),
             };
             let show = |code: &RecoveryCode| announce(&*display, &code.reveal());
@@ -208,6 +213,7 @@ impl SharedWallet {
     }
 
     /// Sets the recovery passphrase. `display` gets the handle, which the user must keep.
+    #[cfg(feature = "full")]
     pub async fn set_passphrase(
         &self,
         recovery_code: String,
@@ -216,7 +222,7 @@ impl SharedWallet {
     ) -> Result<(), SdkError> {
         let code = parse_code(&recovery_code)?;
         on_runtime!(self, |wallet| {
-            let show = |handle: &Handle| announce(&*display, &handle.reveal());
+            let show = |handle: &client::Handle| announce(&*display, &handle.reveal());
             wallet.try_set_passphrase(&code, &passphrase, show).await??
         })
     }

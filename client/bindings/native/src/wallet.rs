@@ -1,6 +1,6 @@
 //! The open wallet. Other modules add the methods of their topics.
 
-use client::{Batch, Snapshot};
+use client::Batch;
 
 use crate::error::{Result, SdkError};
 use crate::keys::Protection;
@@ -25,7 +25,8 @@ pub(crate) use on_runtime;
 
 impl SharedWallet {
     /// Makes several reads of one state.
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&Snapshot) -> Result<T>) -> Result<T> {
+    #[cfg(feature = "full")]
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&client::Snapshot) -> Result<T>) -> Result<T> {
         self.0.inspect(read)
     }
 

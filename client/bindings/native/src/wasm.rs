@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use client::{ClientBuilder, Endpoint, Http, Transport};
+use client::{ClientBuilder, Endpoint, Transport};
 use futures::future::BoxFuture;
 use futures::stream;
 use http::{HeaderMap, HeaderName, Request, Response};
@@ -19,6 +19,11 @@ use wasm_bindgen::prelude::*;
 use crate::error::Result;
 
 mod console;
+#[cfg(feature = "full")]
+mod plain_http;
+
+#[cfg(feature = "full")]
+pub(crate) use plain_http::http;
 
 #[wasm_bindgen(raw_module = "./transport.js")]
 extern "C" {
@@ -54,18 +59,17 @@ pub fn client_builder() -> ClientBuilder {
     client::Client::builder().transport(Arc::new(Fetch))
 }
 
-pub(crate) fn http() -> Option<Arc<dyn Http>> {
-    Some(Arc::new(Fetch))
-}
-
 pub(crate) fn now_s() -> u64 {
     (Date::now() / 1000.0) as u64
 }
 
-/// The message of an exception.
+/// The message of an exception, or its name if it has none.
 pub fn describe(exception: &JsValue) -> String {
-    let message = js_sys::Reflect::get(exception, &"message".into()).ok();
-    let text = message.and_then(|message| message.as_string()).or_else(|| exception.as_string());
+    let property = |name: &str| {
+        let text = js_sys::Reflect::get(exception, &name.into()).ok()?.as_string()?;
+        (!text.is_empty()).then_some(text)
+    };
+    let text = property("message").or_else(|| property("name")).or_else(|| exception.as_string());
     text.unwrap_or_else(|| "an exception without a message".into())
 }
 
@@ -91,40 +95,6 @@ impl Transport for Fetch {
             *response.headers_mut() = headers.unwrap_or_default();
             *response.status_mut() = take_status(response.headers_mut()).unwrap_or_default();
             Ok(response)
-        }))
-    }
-}
-
-impl Http for Fetch {
-    fn send(
-        &self,
-        request: Request<Bytes>,
-        limit: usize,
-    ) -> BoxFuture<'static, Result<Response<Bytes>, String>> {
-        Box::pin(SendWrapper::new(async move {
-            let (url, method) = (request.uri().to_string(), Some(request.method().as_str()));
-            let call = OpenCall(Call::new(
-                &url,
-                header_lines(request.headers()),
-                request.body()[..].into(),
-                method,
-            ));
-            let (mut response, mut body) = (Response::new(()), Vec::new());
-            while let Some(frame) = call.next().await.map_err(|error| error.message().to_owned())? {
-                match frame.into_data() {
-                    Ok(piece) if body.len() + piece.len() <= limit => {
-                        client::note_received(&mut body.len(), piece.len());
-                        body.extend_from_slice(&piece)
-                    }
-                    Ok(_) => return Err(format!("the answer has more than {limit} bytes")),
-                    Err(frame) => {
-                        *response.headers_mut() = frame.into_trailers().unwrap_or_default()
-                    }
-                }
-            }
-            let status = take_status(response.headers_mut());
-            *response.status_mut() = status.ok_or("the answer has no valid status")?;
-            Ok(response.map(|()| body.into()))
         }))
     }
 }

@@ -1,7 +1,7 @@
 //! The items of the crate `ffi` that have an attribute of UniFFI, and that are compiled for WebAssembly.
 
 use std::collections::BTreeMap;
-use std::{error::Error, fs, path::Path};
+use std::{env, error::Error, fs, path::Path};
 
 use quote::ToTokens;
 use syn::{Attribute, Expr, FnArg, GenericArgument, Item, Lit, Meta, PathArguments, Type};
@@ -46,7 +46,8 @@ impl Facade {
         for item in read("lib")? {
             if let Item::Mod(module) = item
                 && matches!(module.vis, syn::Visibility::Public(_))
-                && !has(&module.attrs, "#[cfg(")
+                && module.ident != "wasm"
+                && is_compiled(&module.attrs)
             {
                 read(&module.ident.to_string())?.iter().for_each(|item| facade.add(item));
                 facade.modules.push(module.ident.to_string());
@@ -75,7 +76,7 @@ impl Facade {
             }
             Item::Impl(block) if is_exported(&block.attrs, "export") => {
                 let methods = block.items.iter().filter_map(|item| match item {
-                    syn::ImplItem::Fn(item) if !has(&item.attrs, "#[cfg(not(") => {
+                    syn::ImplItem::Fn(item) if is_compiled(&item.attrs) => {
                         Some(Function::new(&item.attrs, &item.sig))
                     }
                     _ => None,
@@ -160,7 +161,15 @@ fn has(attributes: &[Attribute], part: &str) -> bool {
 }
 
 fn is_exported(attributes: &[Attribute], kind: &str) -> bool {
-    has(attributes, &format!("uniffi::{kind}")) && !has(attributes, "#[cfg(not(")
+    has(attributes, &format!("uniffi::{kind}")) && is_compiled(attributes)
+}
+
+/// The facade has two conditions: the platform, and the feature `full`.
+fn is_compiled(attributes: &[Attribute]) -> bool {
+    let is_native = has(attributes, "#[cfg(not(");
+    let needs_full = has(attributes, "#[cfg(feature=\"full\")]");
+    let is_full = env::var_os("CARGO_FEATURE_FULL").is_some();
+    !is_native && (is_full || !needs_full)
 }
 
 /// Reads `KEY` or `KEY = LITERAL`, as in `uniffi(default = 0)` and `uniffi::method(default(take = None))`.

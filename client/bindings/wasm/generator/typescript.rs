@@ -42,8 +42,9 @@ pub(crate) fn generate(facade: &Facade) -> String {
             let message = format!("{name} has no constructor");
             members += &format!("private constructor() {{ throw new TypeError({message:?}); }}\n");
         }
-        // The private member tells apart classes with the same methods.
-        members += &format!("declare private readonly is{name}: true;\n");
+        // The tag tells apart classes with the same methods. Vue wraps no tagged object in a proxy, which would hide it
+        // from WebAssembly.
+        members += &format!("get [Symbol.toStringTag](): {name:?} {{ return {name:?}; }}\n");
         code += &format!("{}export class {name} {{\n{members}}}\n", comment(docs));
         code += &format!("classes.set({name:?}, {name}.prototype);\n");
     }

@@ -7,6 +7,7 @@
 
 mod callback;
 mod convert;
+#[cfg(feature = "full")]
 mod memory_wallet;
 
 use futures::FutureExt;
