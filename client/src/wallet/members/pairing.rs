@@ -24,6 +24,10 @@ type Result<T> = std::result::Result<T, AccessError>;
 
 /// Note with the times of the last pairings by digits.
 const DIGIT_PAIRINGS: &str = "digit approvals";
+/// Outside keys outlast an interrupted pairing, and a wallet admits the same keys only once.
+const KNOWN_KEYS: Usage = Usage::Invalid(
+    "the wallet has admitted this device's keys before: delete its profile with the keys, and pair it again",
+);
 
 /// A device that asks to join. Show the fields, and let the user compare them with its screen.
 pub struct PairingRequest {
@@ -117,6 +121,9 @@ pub(crate) async fn pair(exchange: &mut Exchange, mut request: PairingRequest) -
 
 async fn add_device(exchange: &mut Exchange, request: &mut PairingRequest) -> Result<()> {
     exchange.pull_members().await?;
+    if exchange.known()?.membership.member(&request.member.id()).is_some() {
+        return Err(KNOWN_KEYS.into());
+    }
     exchange.committed_key().await?;
     mend_keys(exchange).await;
     let key = exchange.wallet_key()?;
