@@ -21,9 +21,10 @@ export function setEmbeddedModule(base64: string): void {
   };
 }
 
-/** @internal */
-export function setModuleFile(url: URL): void {
+/** @internal In a bundle that is no ES module, `locate` fails, and the app gives `init` the address. */
+export function setModuleFile(locate: () => URL): void {
   ownSource ??= () => {
+    const url = locate();
     // Node.js cannot fetch a file. An import of `node:fs` would disturb bundlers.
     const files = url.protocol === "file:" && (globalThis as NodeGlobals).process?.getBuiltinModule?.("node:fs");
     return files ? files.readFileSync(url) : url;
@@ -40,15 +41,15 @@ interface NodeGlobals {
  */
 export async function init(source?: WasmSource): Promise<void> {
   if (isReady) return;
-  started ??= start(source ?? ownSource()).catch((error) => {
+  started ??= start(source).catch((error) => {
     started = undefined;
     throw loadError(error);
   });
   await started;
 }
 
-async function start(source: WasmSource): Promise<void> {
-  const module = await compile(source);
+async function start(source?: WasmSource): Promise<void> {
+  const module = await compile(source ?? ownSource());
   // In one step, so that no synchronous call makes a second instance meanwhile.
   wasm.initSync({ module });
   isReady = true;
@@ -59,7 +60,7 @@ async function compile(source: WasmSource): Promise<WebAssembly.Module> {
   if (!("headers" in found)) return WebAssembly.compile(found);
   const type = found.headers.get("content-type") ?? "";
   if (!found.ok || type.startsWith("text/html")) {
-    throw new Error(`${found.url} is no .wasm file (HTTP status ${found.status}); give its address to init`);
+    throw new Error(`${found.url} is no .wasm file (HTTP status ${found.status})`);
   }
   // Browsers stream only this type.
   return type === "application/wasm" ? WebAssembly.compileStreaming(found) : WebAssembly.compile(await found.arrayBuffer());
@@ -67,7 +68,7 @@ async function compile(source: WasmSource): Promise<WebAssembly.Module> {
 
 function loadError(error: unknown): HoldfastError {
   const isRefused = [WebAssembly.CompileError, WebAssembly.LinkError, EvalError].some((kind) => error instanceof kind);
-  if (!isRefused) return new HoldfastError("unavailable", "unavailable", `load the WebAssembly: ${error}`);
+  if (!isRefused) return new HoldfastError("unavailable", "unavailable", `load the WebAssembly: ${error}; check the address that init gets`);
   const message = /CSP|unsafe-eval/.test(String(error))
     ? "the content security policy forbids WebAssembly: add 'wasm-unsafe-eval' to script-src"
     : `load the WebAssembly: use the file of this entry point and version: ${error}`;

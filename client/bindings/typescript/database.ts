@@ -107,7 +107,7 @@ export function textOf(key: Uint8Array): string {
 /** The cause of a failure. Chromium's error for a full storage has no message. */
 export function causeOf(error: unknown): string {
   const { name, message } = error as Error;
-  if (name === "QuotaExceededError") return "the browser's storage is full (QuotaExceededError); delete records, or free space";
+  if (name === "QuotaExceededError") return "the browser's storage is full (QuotaExceededError); free space on this device";
   return name === "Error" ? message : `${name}: ${message}`;
 }
 

@@ -4,4 +4,4 @@ import { setModuleFile } from "./core.js";
 
 export * from "./credentials.js";
 
-setModuleFile(new URL("../full.wasm", import.meta.url));
+setModuleFile(() => new URL("../full.wasm", import.meta.url));

@@ -11,7 +11,7 @@ import { protect } from "./webcrypto.js";
 /** The storage and the keys of one wallet on this browser. Scripts can use the keys, but cannot export them. */
 export class IndexedDbProfile {
   readonly storage: Storage;
-  /** Resolves when another tab has taken the profile over. This tab's wallet can then change nothing, so close it. */
+  /** Resolves when another tab has taken the profile over. This tab can then store nothing, so close its wallet. */
   readonly takenOver: Promise<void>;
   /** Lets another tab open the profile. Close the wallet first. */
   readonly close: () => Promise<void>;
@@ -43,7 +43,7 @@ export class IndexedDbProfile {
     let store: IndexedDbStore | undefined;
     try {
       lock = await lockProfile(fullName, takesOver);
-      const { database, rows } = await Database.open(fullName, takesOver);
+      const { database, rows } = await Database.open(fullName, lock.isTakenOver);
       store = new IndexedDbStore(database, rows);
       return new IndexedDbProfile(store, lock, await protect(database.keys), rows.length === 0);
     } catch (error) {

@@ -4,4 +4,4 @@ import { setModuleFile } from "./core.js";
 
 export * from "./common.js";
 
-setModuleFile(new URL("../light.wasm", import.meta.url));
+setModuleFile(() => new URL("../light.wasm", import.meta.url));

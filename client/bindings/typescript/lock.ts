@@ -6,6 +6,8 @@ import { HoldfastError } from "./errors.js";
 const WAIT_MS = 1000;
 
 export interface Lock {
+  /** Whether it was taken from another tab. */
+  isTakenOver: boolean;
   /** Resolves if another tab takes the lock. */
   stolen: Promise<void>;
   release(): Promise<void>;
@@ -19,12 +21,15 @@ export async function lockProfile(name: string, steals: boolean): Promise<Lock> 
   // Earlier versions hold this lock exclusively. They would go on writing after a takeover, so it is never stolen.
   const version = await request(name, { mode: "shared", signal: AbortSignal.timeout(WAIT_MS) });
   try {
-    const tab = await request(`tab of ${name}`, steals ? { steal: true } : { signal: AbortSignal.timeout(WAIT_MS) });
+    const tab = await request(`tab of ${name}`, { signal: AbortSignal.timeout(WAIT_MS) }).catch((error) => {
+      if (!steals) throw error;
+      return request(`tab of ${name}`, { steal: true });
+    });
     const release = async (): Promise<void> => {
       await tab.release();
       await version.release();
     };
-    return { stolen: tab.stolen, release };
+    return { ...tab, release };
   } catch (error) {
     await version.release();
     throw error;
@@ -40,7 +45,7 @@ function request(name: string, options: LockOptions): Promise<Lock> {
           end();
           await held.catch(() => {});
         };
-        grant({ stolen, release });
+        grant({ isTakenOver: options.steal === true, stolen, release });
       });
     // The browser rejects this promise if it refuses the lock, and later if the lock is stolen.
     const held: Promise<unknown> = navigator.locks.request(name, options, hold);
