@@ -27,8 +27,8 @@ WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
-    lint-scripts deny clippy advisories fix fuzz jepsen mutants bench compilers setup nextest fault-tools system-tools
+.PHONY: help demo demo-web build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
+    lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -39,6 +39,14 @@ demo: setup ## shows on three processes that no data is lost with a leader
 	@[ -e target/ci/holdfast ] || echo "demo: the first build takes several minutes" >&2
 	cargo build $(SHARED) --bin holdfast
 	target/ci/holdfast demo $(ARGS)
+
+demo-web: setup ## shows two devices and three nodes on a page in your browser; needs micromamba, or rustup and wasm-opt
+	@[ -e target/packages/typescript ] || echo "demo-web: the first build takes several minutes" >&2
+	@bash xtask/tools.sh web
+	cargo build $(SHARED) --bin holdfast
+	bash client/bindings/build.sh typescript target/ci target/packages/typescript
+	bash client/examples/web/build.sh target/packages/typescript target/demo-web
+	@exec node target/demo-web/dist/server.js target/ci/holdfast
 
 build: setup ## the optimised program, as target/release/holdfast
 	cargo build --release --locked --package holdfast-cli
@@ -97,6 +105,8 @@ lint-scripts:
 	$(TOOLS)/lint/venv/bin/ruff check --no-cache
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
 	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null tests/deploy/rig/cloud.py
+	$(TOOLS)/biome/bin/biome lint --error-on-warnings
+	$(TOOLS)/workflows/bin/shellcheck client/examples/web/build.sh
 	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/basic-path.sh xtask/configure.sh xtask/release/*.sh
 	$(TOOLS)/workflows/bin/shellcheck --external-sources --source-path SCRIPTDIR deploy/systemd/*.sh tests/deploy/{,rig/}*.sh
 	$(TOOLS)/workflows/bin/actionlint -shellcheck $(TOOLS)/workflows/bin/shellcheck
@@ -140,6 +150,13 @@ bench: setup ## compares Holdfast with etcd and Vault, and with itself under HSM
 	@bash xtask/tools.sh bench
 	cargo build --release --locked --package holdfast-cli --package holdfast-bench
 	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd --vault $(TOOLS)/vault/bin/vault --sd-jwt $(TOOLS)/sd-jwt/verify.js $(ARGS)
+
+bench-web: setup system-tools ## measures the download of each entry point of the npm package, and the time to a first record on a slow link
+	cargo build $(SHARED) --bin holdfast
+	bash client/bindings/build.sh typescript target/ci target/packages/typescript
+	rm -rf target/bench-web && cp -r client/bindings/tests/typescript target/bench-web
+	cd target/bench-web && npm install --silent --prefix . ../packages/typescript/*.tgz esbuild@0.28.2 playwright-core@1.66.1
+	cd target/bench-web && PATH=$(CURDIR)/target/ci:"$$PATH" node first_record.mjs
 
 include xtask/release.mk
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the tools of one kind of checks, unless they are there. It names each before it installs it.
 #
-#   xtask/tools.sh lint      ruff, mypy, shellcheck and actionlint, into the user's cache
+#   xtask/tools.sh lint      ruff, mypy, Biome, shellcheck and actionlint, into the user's cache
 #   xtask/tools.sh nextest   the test runner, unless it is on the path
 #   xtask/tools.sh faults    programs that inject faults, for `make test-faults` and the chaos tests
 #   xtask/tools.sh system    third-party servers, clients and toolchains, for `make test-system`
@@ -9,6 +9,7 @@
 #   xtask/tools.sh deny      cargo-deny
 #   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
+#   xtask/tools.sh web       npm, for the web example
 #   xtask/tools.sh release   buildah, npm and Helm
 #   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
 #
@@ -119,6 +120,7 @@ case "${1:?a kind of tools; see the top of this file}" in
     lint)
         once "$tools/lint" from_pypi ruff==0.17.8 mypy==2.5.0
         once "$tools/workflows" from_conda actionlint=1.7 shellcheck=0.11 gmp
+        once "$tools/biome" from_conda biome=2.4
         ;;
     nextest)
         cargo nextest show-config version >/dev/null 2>&1 || once "$tools/nextest" install_nextest
@@ -159,6 +161,9 @@ case "${1:?a kind of tools; see the top of this file}" in
         ;;
     python)
         once "$tools/python" from_pypi 'auditwheel>=6.4' patchelf wheel mypy==2.5.0 cryptography==50.0.2
+        ;;
+    web)
+        from_apt npm:npm
         ;;
     release)
         from_apt buildah:buildah npm:npm
