@@ -18,9 +18,32 @@ async fn node_and_chromium_sync_with_a_rust_device() {
         scene.run(&format!("{NODE} {script} >&2")).await;
     }
     scene.check_holder(&format!("{NODE} --expose-gc holder.mjs >&2")).await;
+    scene.check_holder(&format!("{NODE} light.mjs >&2")).await;
     scene.check_script(&format!("{NODE} devices.mjs")).await;
     check_restored_cluster(&mut scene).await;
-    check_browser(scene).await;
+    if tools::tool("chromium").is_some() {
+        check_pages(&mut scene).await;
+        check_browser(scene).await;
+    }
+}
+
+/// These scripts start their own clusters. With HOLDFAST_BLESS, the web example replaces the picture of README.
+async fn check_pages(scene: &mut Scene) {
+    let [(_, path), (_, modules)] = tools::environment();
+    let picture = match std::env::var_os("HOLDFAST_BLESS") {
+        Some(_) => tools::repository("client/examples/web/picture.png"),
+        None => scene.package.join("picture.png"),
+    };
+    let variables = format!("export PATH={path:?} NODE_PATH={modules:?} PICTURE={picture:?}");
+    for commands in [
+        "npm install --silent --prefix . vue@3.5 react@19 react-dom@19
+         npx --yes esbuild@0.28.2 accidents_page.mjs --bundle --format=iife --outfile=page.js
+         node accidents.mjs",
+        "node first_app.mjs",
+        "bash $TESTS/../../examples/web/build.sh $PACKAGE web; node web_example.mjs",
+    ] {
+        scene.run(&format!("{variables}; {commands} >&2")).await;
+    }
 }
 
 /// The journal has a further device of one wallet, and all that is known of another.
@@ -46,9 +69,6 @@ async fn check_restored_cluster(scene: &mut Scene) {
 
 /// The page admits a Rust device, which answers with a record. After a reload, the page appends to that record.
 async fn check_browser(Scene { package, .. }: Scene) {
-    if tools::tool("chromium").is_none() {
-        return;
-    }
     let port = free_port();
     let origins = vec![format!("http://{}", port.address())];
     let cluster = ClusterPlan::of(1).setting("listen.allowed_origins", origins).start().await;
