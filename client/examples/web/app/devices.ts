@@ -10,7 +10,10 @@ export function showDevices(wallet: SharedWallet, sync: Sync): void {
     if (!answer) return;
     const request = await waitFor("busy", { text: "Connecting" }, (signal) => wallet.pairingRequest(answer.code, signal));
     if (!request) return;
-    if (!(await ask("compare", { fingerprint: request.fingerprint(), device: request.name() }))) return request.decline();
+    if (!(await ask("compare", { fingerprint: request.fingerprint(), device: request.name() }))) {
+      request.decline().catch(() => {});
+      return;
+    }
     await waitFor("busy", { text: "Adding the device" }, (signal) => wallet.pair(request, signal));
     sync.changed();
   }

@@ -66,8 +66,9 @@ const join: Way = async (cluster, { storage, protection }, deviceName) => {
   // An app with a camera shows the invitation as a QR code.
   return waitFor("invitation", { code: joining.invitation(), fingerprint: joining.fingerprint() }, async (signal) => {
     await joining.connect(signal);
-    return joining.finish(signal).catch(async (error) => {
-      if (signal.aborted) await joining.cancel();
+    return joining.finish(signal).catch((error) => {
+      // The user need not wait for this. If it fails, the other device gives up by itself.
+      if (signal.aborted) joining.cancel().catch(() => {});
       throw error;
     });
   });
