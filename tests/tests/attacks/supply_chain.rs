@@ -34,9 +34,11 @@ fn only_listed_parts_of_the_sdk_are_features() {
         "holdfast-client/testing",
         "holdfast-client/tracing",
         "holdfast-crypto/opaque",
+        "holdfast-ffi/full",
         "holdfast-proto/services",
         "holdfast-proto/trace",
         "holdfast-tls/diagnosis",
+        "holdfast-wasm/full",
     ];
     assert_eq!(found, listed, "a feature must not turn off a check");
 }
