@@ -1,15 +1,15 @@
-//! `holdfast dev`: README's example, and the pages whose addresses it prints.
+//! `holdfast dev`: README's example, the recipes, and the pages whose addresses it prints.
 
 use crate::operating::{
     page::{self, Block},
     site::Site,
 };
 
-#[test]
-fn the_example_of_the_readme_runs_as_it_is() {
+/// Follows pages whose first block starts `holdfast dev`.
+fn follow_on_trial_cluster(parts: &[&str]) -> Site {
     const ENDPOINT: &str = "https://127.0.0.1:7600";
     let mut site = Site::new();
-    let mut blocks = page::blocks("../../README.md#try-it").into_iter();
+    let mut blocks = parts.iter().flat_map(|part| page::blocks(part));
 
     let started = site.run(&blocks.next().unwrap());
 
@@ -19,6 +19,25 @@ fn the_example_of_the_readme_runs_as_it_is() {
     for block in blocks {
         site.run(&Block { commands: block.commands.replace(ENDPOINT, endpoint), ..block });
     }
+    site
+}
+
+/// `client/bindings/tests/recipes.py` runs the recipes in Python.
+#[test]
+fn the_recipes_for_the_shell_run_as_they_are() {
+    follow_on_trial_cluster(&[
+        "../recipes/README.md",
+        "../recipes/ticket.md",
+        "../recipes/rotate-a-secret.md",
+        "../recipes/read-only-service.md",
+        "../recipes/offline-edit.md",
+    ]);
+}
+
+#[test]
+fn the_example_of_the_readme_runs_as_it_is() {
+    let mut site = follow_on_trial_cluster(&["../../README.md#try-it"]);
+
     site.run(&Block::new(env!("CARGO_BIN_EXE_first_program")).expecting("class BE"));
     let (_, program) = include_str!("../../src/bin/first_program.rs").split_once("\n\n").unwrap();
     for page in ["../../README.md", "../../client/README.md", "../back-ends.md"] {

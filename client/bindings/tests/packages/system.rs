@@ -19,7 +19,11 @@ async fn python_syncs_with_a_rust_device() {
         scene.run(&format!("{python} {script}.py")).await;
     }
     // This one has Django, Flask, gunicorn and gevent.
-    scene.run(&format!("{} servers.py", python.replace("tools/python", "tools/wsgi"))).await;
+    let wsgi = python.replace("tools/python", "tools/wsgi");
+    scene.run(&format!("{wsgi} servers.py")).await;
+    let programs = testkit::server().parent().unwrap().display().to_string();
+    let variables = format!("PATH={programs}:$PATH RECIPES=$TESTS/../../../docs/recipes");
+    scene.run(&format!("{variables} {wsgi} recipes.py")).await;
     scene.check_holder(&format!("{python} holder.py")).await;
     let (endpoint, ca) = (&scene.cluster.endpoints()[0], scene.cluster.ca());
     scene.run(&format!("{python} released.py {endpoint} {}", ca.display())).await;
