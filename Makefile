@@ -27,7 +27,7 @@ WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo demo-web build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
+.PHONY: help demo demo-web docs build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
     lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
@@ -53,6 +53,13 @@ build: setup ## the optimised program, as target/release/holdfast
 
 install: setup ## puts the optimised program on your PATH
 	cargo install --locked --path cli
+
+docs: setup ## the manual as a site in target/docs/site, with a check of its links; needs micromamba
+	@bash xtask/tools.sh docs
+	cargo build $(SHARED) --bin holdfast
+	rm -rf target/doc
+	cargo doc --locked --profile ci --package holdfast-client --features testing --no-deps --quiet
+	PATH=$(TOOLS)/mdbook/bin:"$$PATH" python3 xtask/manual/main.py target/ci/holdfast target/doc target/docs
 
 # Tests. ARGS go to nextest: `make test-slow ARGS=backups::`.
 

@@ -9,6 +9,7 @@
 #   xtask/tools.sh deny      cargo-deny
 #   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
+#   xtask/tools.sh docs      mdBook
 #   xtask/tools.sh web       npm, for the web example
 #   xtask/tools.sh release   buildah, npm and Helm
 #   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
@@ -161,6 +162,10 @@ case "${1:?a kind of tools; see the top of this file}" in
         ;;
     python)
         once "$tools/python" from_pypi 'auditwheel>=6.4' patchelf wheel mypy==2.5.0 cryptography==50.0.2
+        ;;
+    docs)
+        from_apt python3:python3
+        once "$tools/mdbook" from_conda mdbook=0.5 mdbook-mermaid=0.17
         ;;
     web)
         from_apt npm:npm

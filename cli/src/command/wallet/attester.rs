@@ -1,4 +1,4 @@
-//! Gets attestations and signatures from a program that the user names. docs/credentials.md has the protocol.
+//! Gets attestations and signatures from a program that the user names. docs/reference/credentials.md has the protocol.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
