@@ -27,7 +27,7 @@ WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo demo-web docs build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
+.PHONY: help demo demo-web npm-package docs build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
     lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
@@ -40,11 +40,8 @@ demo: setup ## shows on three processes that no data is lost with a leader
 	cargo build $(SHARED) --bin holdfast
 	target/ci/holdfast demo $(ARGS)
 
-demo-web: setup ## shows two devices and three nodes on a page in your browser; needs micromamba, or rustup and wasm-opt
-	@[ -e target/packages/typescript ] || echo "demo-web: the first build takes several minutes" >&2
-	@bash xtask/tools.sh web
+demo-web: npm-package ## shows two devices and three nodes on a page in your browser; needs micromamba or rustup
 	cargo build $(SHARED) --bin holdfast
-	bash client/bindings/build.sh typescript target/ci target/packages/typescript
 	bash client/examples/web/build.sh target/packages/typescript target/demo-web
 	@exec node target/demo-web/dist/server.js target/ci/holdfast
 
@@ -53,6 +50,11 @@ build: setup ## the optimised program, as target/release/holdfast
 
 install: setup ## puts the optimised program on your PATH
 	cargo install --locked --path cli
+
+npm-package: setup
+	@[ -e target/packages/typescript ] || echo "npm-package: the first build takes several minutes" >&2
+	@bash xtask/tools.sh web
+	nice -n 19 bash client/bindings/build.sh typescript target/ci target/packages/typescript
 
 docs: setup ## the manual as a site in target/docs/site, with a check of its links; needs micromamba
 	@bash xtask/tools.sh docs
@@ -158,9 +160,8 @@ bench: setup ## compares Holdfast with etcd and Vault, and with itself under HSM
 	cargo build --release --locked --package holdfast-cli --package holdfast-bench
 	target/release/bench --etcd $(TOOLS)/etcd/usr/bin/etcd --vault $(TOOLS)/vault/bin/vault --sd-jwt $(TOOLS)/sd-jwt/verify.js $(ARGS)
 
-bench-web: setup system-tools ## measures the download of each entry point of the npm package, and the time to a first record on a slow link
+bench-web: npm-package system-tools ## measures the download of each entry point of the npm package, and the time to a first record on a slow link
 	cargo build $(SHARED) --bin holdfast
-	bash client/bindings/build.sh typescript target/ci target/packages/typescript
 	rm -rf target/bench-web && cp -r client/bindings/tests/typescript target/bench-web
 	cd target/bench-web && npm install --silent --prefix . ../packages/typescript/*.tgz esbuild@0.28.2 playwright-core@1.66.1
 	cd target/bench-web && PATH=$(CURDIR)/target/ci:"$$PATH" node first_record.mjs

@@ -50,7 +50,6 @@ compile_wasm() {
         --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
     run_generator wasm "$cache/wasm/$target/release/holdfast_wasm.wasm" "$1"
     cp "$generated/facade.ts" "$1"
-    wasm-opt -Oz "$1/holdfast_wasm_bg.wasm" -o "$1/holdfast_wasm_bg.wasm"
 }
 
 case $language in
@@ -88,7 +87,6 @@ case $language in
         [ -d "$(rustc --print target-libdir --target $target)" ] ||
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
-        from_conda binaryen binaryen=121 || type wasm-opt >/dev/null
         # Both modules pass through one file in the cache.
         exec 7>"$cache/wasm.lock"
         flock 7
