@@ -61,7 +61,7 @@ docs: setup ## the manual as a site in target/docs/site, with a check of its lin
 	cargo build $(SHARED) --bin holdfast
 	rm -rf target/doc
 	cargo doc --locked --profile ci --package holdfast-client --features testing --no-deps --quiet
-	PATH=$(TOOLS)/mdbook/bin:"$$PATH" python3 xtask/manual/main.py target/ci/holdfast target/doc target/docs
+	PATH=$(TOOLS)/mdbook/bin:"$$PATH" python3 xtask/manual/build.py target/ci/holdfast target/doc target/docs
 
 # Tests. ARGS go to nextest: `make test-slow ARGS=backups::`.
 

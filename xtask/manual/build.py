@@ -1,4 +1,4 @@
-"""Builds the manual's site, and checks its links: main.py PROGRAM API_DOCS OUT
+"""Builds the manual's site, and checks its links: build.py PROGRAM API_DOCS OUT
 
 The pages are written for the repository, and keep their paths on the site. Links to other files of the repository lead
 to the address in the variable SOURCE_URL, or else to this checkout.
