@@ -43,12 +43,13 @@ generate() {
 
 # compile_wasm DIRECTORY FEATURES: writes a module there, with the code that calls it.
 compile_wasm() {
-    local generated
+    # In one directory, cargo would link the two modules again each time, because their files have the same name.
+    local generated directory="$cache/wasm-${2:-light}"
     # The build script of the crate generates facade.ts.
     generated=$(env -u LD_LIBRARY_PATH cargo build --quiet --locked --release --package holdfast-wasm --features "$2" \
-        --config wasm/small.toml --target "$target" --target-dir "$cache/wasm" \
+        --config wasm/small.toml --target "$target" --target-dir "$directory" \
         --message-format json-render-diagnostics | sed -n 's|.*"out_dir":"\([^"]*/holdfast-wasm-[^"]*\)".*|\1|p')
-    run_generator wasm "$cache/wasm/$target/release/holdfast_wasm.wasm" "$1"
+    run_generator wasm "$directory/$target/release/holdfast_wasm.wasm" "$1"
     cp "$generated/facade.ts" "$1"
 }
 
@@ -87,9 +88,6 @@ case $language in
         [ -d "$(rustc --print target-libdir --target $target)" ] ||
             from_conda wasm --no-deps rust=1.96 "rust-std-$target=1.96" "rust-std-$(rustc --print host-tuple)=1.96" ||
             rustup target add $target
-        # Both modules pass through one file in the cache.
-        exec 7>"$cache/wasm.lock"
-        flock 7
         compile_wasm "$out/light-sources" ""
         compile_wasm "$out" full
         cp ../../LICENSE "$out"
