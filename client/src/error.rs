@@ -24,7 +24,7 @@ pub enum Class {
     Refused = 1,
     /// 2: the call, a file or a setting must change first.
     Usage = 2,
-    /// 3: try again later. No data is lost.
+    /// 3: try again later. No data is lost, but a write with the code `unknown_outcome` may have taken effect.
     Unavailable = 3,
     /// 4: data from the server or the local disk is not what the wallet's members signed. It was not stored.
     Integrity = 4,

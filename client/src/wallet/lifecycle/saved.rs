@@ -17,8 +17,9 @@ use std::ops::Range;
 use std::path::Path;
 
 use crypto::{MemberKeys, StateKey};
+use sync::verify::Received;
 use types::layout::{Reader, Writer};
-use types::{FollowRefused, HeadHash, MemberId, Right, Secret, SignedHead, WalletId};
+use types::{FollowRefused, HeadHash, LinkPayload, MemberId, Right, Secret, SignedHead, WalletId};
 
 use super::open::{Env, store_keys};
 use crate::Scope;
@@ -350,22 +351,43 @@ async fn check_head(exchange: &mut Exchange, saved: &SavedState) -> Result<()> {
 
 async fn download(exchange: &mut Exchange, saved: &SavedState) -> Result<()> {
     let prefer = FOR_LOAD.with_head(saved.seq());
-    let received = match exchange.fetch_whole(prefer).await {
-        Err(error) if error.is_not_found() && saved.seq() > 0 => {
-            let rollback = FollowRefused::Rollback { found: 0, held: saved.seq() };
-            return Err(Violation::from(rollback).into());
-        }
-        // Only the journal of a restored cluster knows the wallet.
-        Err(error) if error.is_not_found() && exchange.member.member().may(Right::SignHead) => {
-            let links = exchange.fetch_links(0).await?;
-            let first = continue_pull(exchange.wallet(), None, links, &exchange.member)?;
-            exchange.send_continuation(first, "").await?;
-            exchange.fetch_whole(prefer).await?
-        }
-        received => received?,
+    let mut fetched = exchange.fetch_whole(prefer).await;
+
+    // A restored cluster also serves the wallets and members that only its journal knows.
+    let is_only_in_journal = match &fetched {
+        Ok(received) => !has_member(received, saved.device()),
+        Err(error) => error.is_not_found(),
     };
-    exchange.store(received).await?;
+    if is_only_in_journal && saved.seq() > 0 {
+        let found = fetched.map_or(0, |received| received.head.head().seq);
+        let held = saved.seq();
+        let refused = if found < held {
+            FollowRefused::Rollback { found, held }
+        } else {
+            FollowRefused::Fork
+        };
+        return Err(Violation::from(refused).into());
+    }
+    if is_only_in_journal && exchange.member.member().may(Right::SignHead) {
+        let stored = fetched.ok();
+        let covered = stored.as_ref().map_or(0, |stored| stored.head.head().links);
+        let links = exchange.fetch_links(covered).await?;
+        let next = continue_pull(exchange.wallet(), stored.as_ref(), links, &exchange.member)?;
+        exchange.send_continuation(next, "").await?;
+        fetched = exchange.fetch_whole(prefer).await;
+    }
+
+    exchange.store(fetched?).await?;
     check_head(exchange, saved).await
+}
+
+/// Whether a link of a whole pull has added the member.
+fn has_member(received: &Received, id: MemberId) -> bool {
+    received.links.iter().any(|link| match &link.link().payload {
+        LinkPayload::Genesis(genesis) => genesis.members.iter().any(|member| member.id() == id),
+        LinkPayload::Add(add) => add.member.id() == id,
+        _ => false,
+    })
 }
 
 #[cfg(test)]
