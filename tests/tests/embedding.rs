@@ -10,6 +10,7 @@ mod public_certificate;
 mod readers;
 mod released;
 mod replicas;
+mod secret_files;
 mod spans;
 mod system;
 mod watches;

@@ -167,6 +167,22 @@ fn a_leaked_file_is_replaced_by_its_name_while_another_service_goes_on() {
 }
 
 #[test]
+fn a_revocation_shows_the_id_of_a_reader_that_the_leaked_file_has_given_the_owners_name() {
+    let dev = Dev::start();
+    let ((leaked, code), reach) = (&create(&dev), dev.reach().join(" "));
+    let [new, thief] = &["new.json", "thief.json"].map(|name| dev.path(name));
+    let run =
+        |file: &str, args: &str| holdfast_with(&[("HOLDFAST_SECRET_FILE", file)], args.split(' '));
+    run(new, &format!("wallet add-device --name shop --code-file {code} {reach}")).done();
+    let added = run(leaked, &format!("wallet add-reader --name shop --out {thief} --yes")).done();
+    let reader = added.out.lines().find_map(|line| line.strip_prefix("reader ")).unwrap();
+
+    let revoked = run(new, "wallet revoke service").done();
+
+    revoked.shows(&[&format!("not yours: \"shop\" ({reader})")]);
+}
+
+#[test]
 fn a_new_file_names_an_earlier_device_with_the_same_name() {
     let dev = Dev::start();
     let ((_, code), reach) = (&create(&dev), dev.reach().join(" "));

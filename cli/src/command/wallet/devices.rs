@@ -94,8 +94,6 @@ pub(super) async fn revoke(
     let wallet = profile.open_device().await?;
     let (id, changed) = find_and_revoke(&wallet, &args.device, output).await?;
     let exposure = wallet.exposure(id)?;
-    let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
-    let paired = Vec::from_iter(exposure.approved.iter().map(name));
     // The user may have typed only the beginning of an id. The local copy may lack a device that was added lately.
     let known = described(wallet.devices()?.iter().filter(|device| device.id == id)).pop();
     let device = known.unwrap_or_else(|| id.to_string());
@@ -107,7 +105,7 @@ pub(super) async fn revoke(
         }
         false => format!("nothing changed: {device} is revoked already"),
     };
-    output.text(format!("{outcome}.\n{}", exposure_text(&exposure, &paired)));
+    output.text(format!("{outcome}.\n{}", exposure_text(&exposure)));
     let changes = match wallet.revoked_by(id)? {
         Some(_) => super::undo::report(&wallet, id, output).await.ok(),
         None => None,
@@ -125,6 +123,8 @@ pub(super) async fn revoke(
         ));
     }
     if output.is_json() {
+        let name = |device: &Device| device.name.clone().unwrap_or(device.id.to_string());
+        let paired = Vec::from_iter(exposure.approved.iter().map(name));
         output.value(&json!({
             "revoked": id.to_string(), "could_read": exposure.records, "deleted": exposure.deleted,
             "further_records": exposure.further_records, "bound_elsewhere": exposure.bound_elsewhere,
@@ -146,12 +146,7 @@ pub(super) async fn revoke(
             quoted(&args.device)
         ));
     }
-    for other in wallet.devices()?.iter().filter(|other| is_nameless(other)) {
-        output.warning(&format!(
-            "{} has no name here, and stays active; a restore may have lost its name, so revoke it by its id if it is not yours",
-            other.id
-        ));
-    }
+    warn_of_nameless(&wallet.devices()?, output);
     warn_of_unreadable(&wallet, output);
     renew::after_revocation(&wallet, &args.attester, output).await;
     renew::warn_of_exposures(&wallet, &[], output);
@@ -186,7 +181,7 @@ async fn find_and_revoke(
     if let Some(id) = revoked_meanwhile(&before, &present, text) {
         return Ok((id, false));
     }
-    let id = find(&present, text)?;
+    let id = find(&present, text).inspect_err(|_| warn_of_nameless(&present, output))?;
     match wallet.revoke_and_report(id).await {
         Err(ClientError::Refused(Refusal::NotActive(_))) if wallet.revoked_by(id)?.is_some() => {
             Ok((id, false))
@@ -210,8 +205,17 @@ fn is_nameless(device: &Device) -> bool {
     device.active && device.kind == MemberKind::Device && device.name.is_none()
 }
 
-fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
-    let Exposure { records, deleted, further_records, bound_elsewhere, .. } = exposure;
+fn warn_of_nameless(devices: &[Device], output: &Output) {
+    for device in devices.iter().filter(|device| is_nameless(device)) {
+        output.warning(&format!(
+            "{} has no name here, and stays active; a restore may have lost its name, so revoke it by its id if it is not yours",
+            device.id
+        ));
+    }
+}
+
+fn exposure_text(exposure: &Exposure) -> String {
+    let Exposure { records, deleted, further_records, bound_elsewhere, approved, .. } = exposure;
     let mut readable = records.clone();
     readable.retain(|name| deleted.binary_search(name).is_err());
     let readable = match (readable.is_empty(), further_records) {
@@ -231,11 +235,16 @@ fn exposure_text(exposure: &Exposure, paired: &[String]) -> String {
     for (what, names) in [
         ("If these were on it, ask their issuers to revoke them", &bound_elsewhere[..]),
         ("If these were credentials, tell their issuers too", &deleted[..]),
-        ("It has paired these devices; revoke those that are not yours", paired),
     ] {
         if !names.is_empty() {
             text += &format!("\n{what}: {}", all_names(names));
         }
+    }
+    // With ids, because a thief can give a device the name of one of the owner's.
+    if !approved.is_empty() {
+        let paired = described(approved).join(", ");
+        text +=
+            &format!("\nIt has paired these devices; revoke those that are not yours: {paired}");
     }
     issuers_to_tell(exposure).fold(text, |text, line| text + "\n" + &line)
 }
