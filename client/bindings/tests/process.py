@@ -113,6 +113,20 @@ class Process(Test):
 
         self.assertEqual(asyncio.run(store.get("aio")).value, b"1")
 
+    def test_a_child_can_use_a_watch_only_if_its_parent_has_read_no_event(self):
+        store = holdfast.open_key_value("secret.json")
+        store.put("watched/a", b"1")
+        unread, read = store.watch("watched/"), store.watch("watched/")
+        next(read)
+
+        def child():
+            self.assertEqual(next(unread).name, "watched/a")
+            with self.fails("Usage", "forked"):
+                next(read)
+
+        self.in_child(child)
+        self.assertEqual(next(read).kind, holdfast.KeyValueEventKind.ONLINE)
+
     def test_a_child_can_make_new_wallets_but_not_use_those_that_its_parent_has_made_or_closed(self):
         (wallet, _), released, closed = create(), released_wallet(SETTINGS), holdfast.open_key_value("secret.json")
         closed.close()

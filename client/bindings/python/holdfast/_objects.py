@@ -224,10 +224,17 @@ class AsyncClosing(Closing):
         await self.close()
 
 
-class BlockingEvents(BlockingClosing, Generic[T]):
+class Events(Object, Generic[T]):
+    def _deliver(self, event: T | None) -> T | None:
+        # A child would begin again at the present state, and miss the deletions since this event.
+        self._creation = None
+        return event
+
+
+class BlockingEvents(BlockingClosing, Events[T]):
     def next(self) -> T | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
-        return cast("T | None", run(Blocking(), Invocation(self, "next")))
+        return self._deliver(run(Blocking(), Invocation(self, "next")))
 
     def __iter__(self) -> Self:
         return self
@@ -238,10 +245,10 @@ class BlockingEvents(BlockingClosing, Generic[T]):
         raise StopIteration
 
 
-class AsyncEvents(AsyncClosing, Generic[T]):
+class AsyncEvents(AsyncClosing, Events[T]):
     async def next(self) -> T | None:
         """Waits for the next event. Returns `None` once the watch or its wallet is closed."""
-        return cast("T | None", await run_async(Async(), Invocation(self, "next")))
+        return self._deliver(await run_async(Async(), Invocation(self, "next")))
 
     def __aiter__(self) -> Self:
         return self
