@@ -14,6 +14,9 @@ use rocksdb::{AsRawPtr, Options};
 const REFILL_US: i64 = 2_000;
 /// RocksDB's default: flushes go first, but one time in ten a compaction does.
 const FAIRNESS: i32 = 10;
+/// RocksDB slows writes to this rate while compactions lag. It is the default for a database without a limiter. Unless it
+/// is set, RocksDB takes the limiter's first rate, which slows nothing, and writes then run into a full stop.
+const DELAYED_WRITE_BYTES_PER_S: u64 = 16 << 20;
 /// `rocksdb::Env::IO_LOW`.
 const LOW_PRIORITY: c_int = 0;
 
@@ -27,6 +30,7 @@ unsafe extern "C" {
     fn rocksdb_ratelimiter_create(bytes_per_s: i64, refill_us: i64, fairness: i32) -> *mut Handle;
     fn rocksdb_ratelimiter_destroy(handle: *mut Handle);
     fn rocksdb_options_set_ratelimiter(options: *mut c_void, handle: *mut Handle);
+    fn rocksdb_options_set_delayed_write_rate(options: *mut c_void, bytes_per_s: u64);
 
     /// `rocksdb::GenericRateLimiter::SetBytesPerSecond(int64_t)`. The last letter names the C type of `int64_t`.
     #[cfg_attr(
@@ -62,7 +66,9 @@ impl RateLimiter {
         // SAFETY: Both numbers are positive, as RocksDB requires. The options are valid and borrowed exclusively.
         unsafe {
             let handle = rocksdb_ratelimiter_create(in_bytes(mib_per_s), REFILL_US, FAIRNESS);
-            rocksdb_options_set_ratelimiter(options.as_raw_ptr().cast(), handle);
+            let options = options.as_raw_ptr().cast();
+            rocksdb_options_set_ratelimiter(options, handle);
+            rocksdb_options_set_delayed_write_rate(options, DELAYED_WRITE_BYTES_PER_S);
             RateLimiter(handle)
         }
     }
@@ -108,4 +114,17 @@ fn a_flush_follows_the_changed_rate() {
 
     // Half of the bytes may have been granted at the former rate. A slow machine only takes longer.
     assert!(began.elapsed().as_millis() >= 400);
+}
+
+#[test]
+fn a_high_limit_does_not_raise_the_rate_of_delayed_writes() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = Options::default();
+    options.create_if_missing(true);
+    let _limiter = RateLimiter::add_to(&mut options, 4_096);
+
+    drop(rocksdb::DB::open(&options, directory.path()).unwrap());
+
+    let log = std::fs::read_to_string(directory.path().join("LOG")).unwrap();
+    assert!(log.contains("delayed_write_rate : 16777216"), "{log}");
 }
