@@ -68,6 +68,8 @@ test("a credential that the phone receives appears on the paired tablet", async 
   await page.getByLabel("Sheet of paper").fill(await dialog(phone).getByLabel("Recovery code", { exact: true }).inputValue());
   await press(phone, "I have kept it");
 
+  await press(tablet, "Create a wallet");
+  await Promise.all([page.waitForEvent("framenavigated"), press(dialog(tablet), "Cancel")]);
   await press(tablet, "Pair with my other device");
   await press(phone, "Add a device");
   await phone.getByLabel("Its code").fill(await dialog(tablet).getByLabel("Pairing code").inputValue());
@@ -105,13 +107,16 @@ test("offline edits merge, or become a conflict", async () => {
 });
 
 test("no number is lost with the leader's data centre", async () => {
+  await editNote(phone, "New note", { Title: "Numbers", Text: "0", Label: "mine" });
+  await sees(tablet, "mine");
   await press(phone, "Count to 40");
-  await tablet.getByText(/^1 2 3 4 5/).waitFor();
+  await tablet.getByText(/^0 1 2 3 4 5/).waitFor();
 
   await press(page, "Stop the leader’s data centre");
   await sees(page, "stopped");
 
-  await sees(tablet, Array.from({ length: 40 }, (_, at) => at + 1).join(" "));
+  await sees(tablet, Array.from({ length: 41 }, (_, number) => number).join(" "));
+  await sees(tablet, "mine");
   await sees(page, "leader");
   await checkAccessibility();
   await takePicture();
@@ -131,6 +136,7 @@ test("a new phone recovers the wallet, and the lost one is locked out", async ()
   await dialog(newPhone).getByLabel("Recovery code", { exact: true }).fill(await page.getByLabel("Sheet of paper").inputValue());
   await press(newPhone, "Recover");
   await sees(newPhone, "Erika Mustermann");
+  await sees(tablet, "New phone");
   await press(newPhone, "Keep only this: conflict 1 of Flight");
   await tablet.locator(".conflict").waitFor({ state: "detached" });
   await sees(tablet, "Gate A12, window seat");

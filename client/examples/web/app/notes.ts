@@ -42,8 +42,9 @@ export function showNotes(wallet: SharedWallet, sync: Sync): void {
   async function count(): Promise<void> {
     for (let number = 1; number <= LAST_NUMBER; number++) {
       await wallet.update((transaction) => {
-        const earlier = number === 1 ? "" : `${textOf(transaction.get(NUMBERS))} `;
-        transaction.put({ name: NUMBERS, kind: KIND, body: bytesOf(earlier + number) });
+        const note = transaction.get(NUMBERS);
+        const text = `${textOf(note)} ${number}`.trimStart();
+        transaction.put({ ...note, name: NUMBERS, kind: KIND, body: bytesOf(text) });
       });
       sync.changed();
       await new Promise((resolve) => setTimeout(resolve, COUNT_PAUSE_MS));

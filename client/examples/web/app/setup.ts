@@ -1,6 +1,7 @@
 // The three ways to a wallet: create one, pair with a device that has it, or recover it.
 
 import type { Cluster, IndexedDbProfile, SharedWallet } from "holdfast/full";
+import { eraseProfile } from "./profile.js";
 import { ask, codeOf, find, report, showScreen, waitFor } from "./ui.js";
 
 /** Returns nothing if the user cancels. */
@@ -54,10 +55,12 @@ function nextChoice(): Promise<string> {
   });
 }
 
-const create: Way = async (cluster, { storage, protection }, deviceName) => {
-  const wallet = await cluster.newWallet(storage, protection, { deviceName });
+const create: Way = async (cluster, profile, deviceName) => {
+  const wallet = await cluster.newWallet(profile.storage, profile.protection, { deviceName });
   // The user has the code before the cluster has the wallet.
-  if (!(await ask("keep-code", { code: wallet.recoveryCode() ?? "" }))) return undefined;
+  const isKept = await ask("keep-code", { code: wallet.recoveryCode() ?? "" });
+  // The profile holds only this draft, which would block a pairing or a recovery.
+  if (!isKept) return eraseProfile(profile);
   return waitFor("busy", { text: "Creating your wallet" }, (signal) => wallet.create(signal));
 };
 

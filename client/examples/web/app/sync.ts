@@ -4,6 +4,7 @@ import type { SharedWallet } from "holdfast/full";
 import { codeOf, report } from "./ui.js";
 
 const RETRY_MS = 1000;
+const REDRAW_MS = 1000;
 
 export class Sync {
   isOnline = false;
@@ -22,10 +23,16 @@ export class Sync {
 
   /** Ends with an error that lasts, such as the revocation of this device. */
   async run(): Promise<void> {
-    for await (const event of this.wallet.watch()) {
-      this.isOnline = event.kind !== "offline";
-      this.reason = this.isOnline ? "" : (event.reason ?? "");
-      this.changed();
+    // The watch also stores added and revoked devices, but has events only for records.
+    const redraw = setInterval(() => this.#render(), REDRAW_MS);
+    try {
+      for await (const event of this.wallet.watch()) {
+        this.isOnline = event.kind !== "offline";
+        this.reason = this.isOnline ? "" : (event.reason ?? "");
+        this.changed();
+      }
+    } finally {
+      clearInterval(redraw);
     }
   }
 

@@ -83,7 +83,7 @@ export class Cluster {
   async stopLeader(): Promise<void> {
     const leader = await this.#findLeader();
     if (this.description.nodes.some((node) => !node.pid)) throw new Error("One data centre is stopped already.");
-    if (!leader?.pid) throw new Error("There is no leader to stop. Create a wallet first, or wait for the election.");
+    if (!leader?.pid) throw new Error("There is no leader to stop. Wait for the election.");
     process.kill(leader.pid, "SIGKILL");
     leader.pid = undefined;
   }

@@ -18,6 +18,7 @@ async function refresh(): Promise<void> {
   state = await (await fetch("/state")).json();
   fill("#nodes", state.nodes.map(renderNode));
   const stopped = stoppedNode();
+  find<HTMLButtonElement>("#outage").disabled = state.nodes.every((node) => node.count === 0);
   find("#outage").textContent = stopped ? `Start ${stopped.dc} again` : "Stop the leader’s data centre";
 }
 
