@@ -47,6 +47,7 @@ async function openApp(browser, recoveryCode) {
   await opened.input.waitFor();
   return Object.assign(opened, {
     shows: (text) => page.waitForFunction((text) => document.querySelector("input").value === text, text),
+    showsConflict: () => page.getByText(/^Conflict: /).waitFor(),
     cut: () => page.route(({ protocol }) => protocol === "https:", (route) => route.abort()),
     async reloadOnline() {
       await page.evaluate(editIsStored);
@@ -82,6 +83,14 @@ test("a stranger gets from an empty Vite project to a synced record", async (con
       await second.input.press("Enter");
       await second.reloadOnline();
       await first.shows("milk and bread");
+
+      const third = await openApp(browser, first.code);
+      await first.input.fill("still typing");
+      await second.input.fill("tea");
+      await second.input.press("Enter");
+      await third.shows("tea");
+      await first.input.press("Enter");
+      await second.showsConflict();
     } finally {
       await Promise.all(browser.contexts().map((context) => context.close()));
       await vite.stop();
