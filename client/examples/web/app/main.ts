@@ -26,7 +26,7 @@ async function showWallet(wallet: SharedWallet): Promise<void> {
     await sync.run();
   } catch (error) {
     if (codeOf(error) !== "member_inactive") throw error;
-    find("#reason").textContent = "";
+    for (const message of ["#reason", "#problem"]) find(message).textContent = "";
     showScreen("revoked");
   }
 }
