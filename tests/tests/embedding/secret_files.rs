@@ -48,6 +48,8 @@ async fn a_file_that_has_replaced_a_leaked_one_since_the_backup_opens_the_restor
         store.put("later", "works").await.unwrap();
     }
     holdfast(&target, &leaked.save().unwrap(), "kv get db").await.failed(1, "revoked");
+    let mistaken = holdfast(&target, &state, "wallet revoke other").await;
+    assert!(!mistaken.err.contains("has no name"), "it warns of itself: {mistaken:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -206,7 +206,7 @@ fn is_nameless(device: &Device) -> bool {
 }
 
 fn warn_of_nameless(devices: &[Device], output: &Output) {
-    for device in devices.iter().filter(|device| is_nameless(device)) {
+    for device in devices.iter().filter(|device| is_nameless(device) && !device.this) {
         output.warning(&format!(
             "{} has no name here, and stays active; a restore may have lost its name, so revoke it by its id if it is not yours",
             device.id
