@@ -79,7 +79,8 @@ where
 {
     let (sender, frames) = channel(stall_max);
     let sender = Arc::new(sender);
-    let filling = fill(Arc::clone(&sender));
+    // Each future around it would otherwise contain another copy.
+    let filling = Box::pin(fill(Arc::clone(&sender)));
     let mut task = Box::pin(async move {
         let delivered = async {
             sender.run(until, filling).await;
@@ -168,7 +169,7 @@ impl<T> Sender<T> {
         let limited = async {
             match until {
                 Some(until) => {
-                    timeout_at(until, filling).await.unwrap_or(Err(ServiceError::Deadline.into()))
+                    timeout_at(until, filling).await.map_err(|_| ServiceError::Deadline)?
                 }
                 None => filling.await,
             }

@@ -69,7 +69,7 @@ impl Wallets for Handlers {
         }
         let prefer = Prefer::parse(caller::preferences(&request));
         match self.cx.route(self.cx.group_of(&session.wallet)?).await? {
-            Some(to) => self.relay(to, PULL, &request, name_leader).await,
+            Some(to) => Box::pin(self.relay(to, PULL, &request, name_leader)).await,
             None => self.pull_here(session, request.get_ref(), prefer, from_gate(&request)?).await,
         }
     }
