@@ -14,6 +14,7 @@ mod traces;
 use crate::{config::Config, error::FileError, settings::LogFormat};
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use proto::trace::TARGET;
+use tracing::{Subscriber, level_filters::LevelFilter};
 use tracing_subscriber::{
     EnvFilter, Layer, filter::Targets, fmt, layer::SubscriberExt, util::SubscriberInitExt,
 };
@@ -44,9 +45,21 @@ pub fn init_logs(filter: &str, format: LogFormat, name: &str) {
 }
 
 fn install(filter: &str, format: LogFormat, node: &str, traces: Option<&SdkTracerProvider>) {
-    let spans = traces.map(|traces| {
-        traces::layer(traces).with_filter(Targets::new().with_target(TARGET, tracing::Level::INFO))
-    });
+    // Fails only if a subscriber is already installed, as in tests.
+    let _ = subscriber(filter, format, node, traces).try_init();
+}
+
+fn subscriber(
+    filter: &str,
+    format: LogFormat,
+    node: &str,
+    traces: Option<&SdkTracerProvider>,
+) -> impl Subscriber + Send + Sync + 'static {
+    // Even an absent layer needs a filter. Without one, the registry creates all spans for it.
+    let span_level = if traces.is_some() { LevelFilter::INFO } else { LevelFilter::OFF };
+    let span_filter = Targets::new().with_target(TARGET, span_level);
+    let spans = traces.map(traces::layer).with_filter(span_filter);
+
     // openraft logs every heartbeat as information.
     let openraft = if filter.contains("openraft") { "" } else { ",openraft=warn" };
     // The configuration check has already parsed this filter.
@@ -59,8 +72,7 @@ fn install(filter: &str, format: LogFormat, node: &str, traces: Option<&SdkTrace
             lines.event_format(ecs::Ecs { node: node.to_owned() }).boxed()
         }
     };
-    // Fails only if a subscriber is already installed, as in tests.
-    let _ = tracing_subscriber::registry().with(spans).with(lines.with_filter(filter)).try_init();
+    tracing_subscriber::registry().with(spans).with(lines.with_filter(filter))
 }
 
 /// Repeats each directive for `api` for `services`, so that `api=debug` shows the whole path of a request. The copies
@@ -107,4 +119,15 @@ fn directives_for_api_also_apply_to_services() {
     assert_eq!(shows("debug,api=warn"), [false, false, false]);
     assert_eq!(shows("services=info,api=debug"), [true, false, false]);
     assert_eq!(shows("info,apiary=debug"), [false, false, false]);
+}
+
+#[test]
+fn a_node_without_a_collector_creates_no_spans() {
+    let request = || tracing::info_span!(target: TARGET, "request").metadata();
+    let request = tracing::subscriber::with_default(tracing_subscriber::registry(), request);
+    let subscriber = subscriber("info", LogFormat::Plain, "n1", None);
+
+    let interest = request.map(|request| subscriber.register_callsite(request));
+
+    assert!(interest.is_some_and(|interest| interest.is_never()));
 }
