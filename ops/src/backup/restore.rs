@@ -326,9 +326,16 @@ impl<'a> VerifiedBackup<'a> {
         }
         let wallet_groups = self.backup.manifest.wallet_groups;
         let first = GroupId::FIRST_WALLET.0;
+        let public = GroupState::of(nodes, GroupId::PUBLIC).await;
+        let is_continued = public.is_ok_and(|state| state.restored_from == Some(self.id));
         let mut has_finished_one = false;
         let mut untouched = Vec::new();
         for group in (first..first + system.wallet_groups).map(GroupId) {
+            // This restore has closed its groups before group 1, so an open one is finished and need not be read.
+            if is_continued && group.0 < first + wallet_groups {
+                has_finished_one |= !is_closed(nodes, group).await?;
+                continue;
+            }
             match GroupState::of(nodes, group).await {
                 Ok(state) if state.has_wallets && state.restored_from != Some(self.id) => {
                     let remedy = match state.restored_from {
@@ -405,22 +412,35 @@ pub(super) async fn read_export(
     group: GroupId,
     report: Report<'_>,
 ) -> Result<(GroupExport, String)> {
+    let mut frames = await_export(nodes, group).await?;
+    while let Some(frame) = frames.next().await? {
+        export.frame(&frame).map_err(|error| frames.damaged(&error))?;
+        report(Progress::Bytes(frame.len() as u64));
+    }
+    Ok((export, frames.endpoint))
+}
+
+/// Whether a restore has begun in the group and is not finished.
+async fn is_closed(nodes: &Nodes, group: GroupId) -> Result<bool> {
+    match await_export(nodes, group).await {
+        Err(BackupError::Request(error)) if error.is_restoring() => Ok(true),
+        opened => opened.map(|_| false),
+    }
+}
+
+/// Opens an export as soon as a node is not busy with others.
+async fn await_export(nodes: &Nodes, group: GroupId) -> Result<ExportFrames> {
     let began = Instant::now();
-    let mut frames = loop {
+    loop {
         match open_export(nodes, group).await {
             Err(BackupError::Request(error))
                 if error.has_code("busy") && began.elapsed() < BUSY_WAIT_MAX =>
             {
                 sleep(BUSY_PAUSE).await;
             }
-            opened => break opened?,
+            opened => return opened,
         }
-    };
-    while let Some(frame) = frames.next().await? {
-        export.frame(&frame).map_err(|error| frames.damaged(&error))?;
-        report(Progress::Bytes(frame.len() as u64));
     }
-    Ok((export, frames.endpoint))
 }
 
 async fn open_export(nodes: &Nodes, group: GroupId) -> Result<ExportFrames> {
