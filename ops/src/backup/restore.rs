@@ -197,7 +197,7 @@ impl<'a> VerifiedBackup<'a> {
         // All groups exist now, and have told which rows an earlier run has sent.
         room::check(&nodes.status().await?, &remainders)?;
         report(Progress::Pass(groups.iter().map(|group| group.bytes).sum()));
-        let windows = NodeWindows::new(nodes, part);
+        let windows = NodeWindows::new(nodes, &self.backup.manifest, part).await?;
         let restore = |group: &&'g GroupBackup| self.restore_group(nodes, &windows, group, report);
         let (public, wallets) =
             groups.split_at(groups.partition_point(|group| !group.meta.group.holds_wallets()));

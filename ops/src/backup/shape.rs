@@ -52,14 +52,19 @@ impl ClusterShape {
 /// The same nodes with new connections, beginning with the group's leader. The others would forward each request to it.
 pub(super) async fn leader_first(nodes: &Nodes, group: GroupId) -> Result<Nodes> {
     let status = local_status(nodes).await?;
+    Ok(nodes.at(endpoints_for(nodes, &status, group)))
+}
+
+/// The endpoints of these nodes, beginning with that of the group's leader if it is among them.
+pub(super) fn endpoints_for(nodes: &Nodes, status: &StatusReply, group: GroupId) -> Vec<String> {
     let name = status.groups.iter().find(|found| found.id == group.0).map(|found| &found.leader);
     let leader = in_service(&status.nodes).find(|node| Some(&node.name) == name);
     let mut endpoints = nodes.endpoints().to_vec();
     endpoints.sort_by_key(|endpoint| leader.is_none_or(|leader| leader.endpoint != *endpoint));
-    Ok(nodes.at(endpoints))
+    endpoints
 }
 
-async fn local_status(nodes: &Nodes) -> Result<StatusReply> {
+pub(super) async fn local_status(nodes: &Nodes) -> Result<StatusReply> {
     let request = StatusRequest { local: true };
     Ok(nodes.ask_patiently(request, async |mut node, request| node.status(request).await).await?)
 }

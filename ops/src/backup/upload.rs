@@ -11,7 +11,7 @@ use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use proto::admin::restore_request::Step;
 use proto::admin::{RestoreReply, RestoreRequest, RestoreRows};
-use store::backup::{GroupBackup, chunk};
+use store::backup::{GroupBackup, Manifest, chunk};
 use store::keys::Key;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ use super::check::parallel_groups;
 use super::error::{BackupError, Result};
 use super::part::Part;
 use super::rows::{MergedRows, row_bytes};
-use super::shape::no_cluster;
+use super::shape::{endpoints_for, local_status, no_cluster};
 use super::{Progress, Report};
 use crate::cluster::nodes::{Nodes, new_request_id};
 
@@ -39,19 +39,49 @@ const ALONE: usize = 8;
 /// Batches that take longer would only wait for each other, and come near the time limit of a proposal.
 const SLOW: Duration = Duration::from_millis(500);
 
+/// The numbers of wallet groups whose rows one node receives.
+#[derive(Clone, Copy, Default)]
+struct NodeLoad {
+    /// From all parts.
+    groups: usize,
+    /// From this part.
+    own_groups: usize,
+}
+
+impl NodeLoad {
+    /// This part's share of [`NODE_WINDOW`]. Each group gets the same, whichever part sends it.
+    fn window(self, part_count: usize) -> usize {
+        let share = match self.own_groups {
+            // The node may become a leader later.
+            0 => NODE_WINDOW / part_count,
+            own_groups => NODE_WINDOW * own_groups / self.groups,
+        };
+        share.max(1)
+    }
+}
+
 /// This machine's share of the batches that may be under way to each node.
 pub(super) struct NodeWindows(BTreeMap<String, Semaphore>);
 
 impl NodeWindows {
-    pub(super) fn new(nodes: &Nodes, part: Part) -> Self {
-        let batches = (NODE_WINDOW / part.count).max(1);
-        Self(
-            nodes
-                .endpoints()
-                .iter()
-                .map(|endpoint| (endpoint.clone(), Semaphore::new(batches)))
-                .collect(),
-        )
+    /// Asks the cluster for its leaders, and divides the window of each among the parts that send to it.
+    pub(super) async fn new(nodes: &Nodes, manifest: &Manifest, part: Part) -> Result<Self> {
+        let status = local_status(nodes).await?;
+        let own_groups = part.groups(manifest)?;
+        let mut loads: BTreeMap<String, NodeLoad> = BTreeMap::new();
+        let groups = manifest.groups.iter().map(|group| group.meta.group);
+        for group in groups.filter(|group| group.holds_wallets()) {
+            let receiver = endpoints_for(nodes, &status, group).into_iter().next();
+            let load = loads.entry(receiver.ok_or_else(no_cluster)?).or_default();
+            load.groups += 1;
+            load.own_groups += usize::from(own_groups.iter().any(|own| own.meta.group == group));
+        }
+
+        let windows = nodes.endpoints().iter().map(|endpoint| {
+            let load = loads.get(endpoint).copied().unwrap_or_default();
+            (endpoint.clone(), Semaphore::new(load.window(part.count)))
+        });
+        Ok(Self(windows.collect()))
     }
 
     /// The number of groups that this machine's cores and these nodes can work on at once.

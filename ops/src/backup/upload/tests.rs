@@ -92,6 +92,29 @@ async fn groups_share_the_window_of_their_node_also_while_they_repeat_batches() 
     );
 }
 
+#[test]
+fn four_groups_of_a_leader_get_two_batches_each_whichever_parts_send_them() {
+    let divisions: [&[usize]; 7] = [&[4], &[3, 1], &[2, 2], &[1, 1, 1, 1], &[3], &[2, 1], &[1]];
+    for division in divisions {
+        let groups = division.iter().sum();
+        let window = |&own_groups: &usize| NodeLoad { groups, own_groups }.window(4);
+
+        let windows = Vec::from_iter(division.iter().map(window));
+
+        assert!(windows.iter().sum::<usize>() <= NODE_WINDOW, "{division:?}");
+        for (window, own_groups) in windows.iter().zip(division) {
+            assert!(*window >= 2 * own_groups, "{division:?}");
+        }
+    }
+}
+
+#[test]
+fn a_part_can_send_to_a_node_that_leads_few_or_none_of_its_groups() {
+    assert_eq!(NodeLoad { groups: 21, own_groups: 1 }.window(4), 1);
+    assert_eq!(NodeLoad::default().window(4), 2);
+    assert_eq!(NodeLoad::default().window(1), NODE_WINDOW);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_real_gap_fails_the_restore() {
     let group = Group::default();
