@@ -71,8 +71,14 @@ impl AdminService {
                 let text = "listen.await_restore refuses clients until `holdfast admin restore` has finished";
                 return Some(text.into());
             }
-            let closed = evidence.readable.iter().find(|group| self.is_restoring(**group))?;
-            Some(format!("group {closed} is closed until `holdfast admin restore` has finished"))
+            let closed = evidence.readable.iter().filter(|group| self.is_restoring(**group));
+            let closed: Vec<_> = closed.map(GroupId::to_string).collect();
+            let subject = match closed.as_slice() {
+                [] => return None,
+                [group] => format!("group {group} is"),
+                groups => format!("groups {} are", groups.join(", ")),
+            };
+            Some(format!("{subject} closed until `holdfast admin restore` has finished"))
         })
     }
 

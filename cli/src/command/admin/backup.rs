@@ -180,9 +180,9 @@ async fn take(to: &str, connection: &Connection, output: &Output) -> Result<(), 
     let (manifest, chunks) = (&taken.manifest, &taken.chunks);
     output.result(
         format!(
-            "{}: {} wallets, {} rows in {} groups; {} written, {} shared with earlier backups; read back",
+            "{}: {}, {} rows in {} groups; {} written, {} shared with earlier backups; read back",
             taken.name,
-            manifest.wallets(),
+            counted(manifest.wallets(), "wallet"),
             rows(manifest),
             manifest.groups.len(),
             HumanBytes(chunks.written_bytes),
@@ -234,8 +234,8 @@ async fn verify(
     let drilled = drilled?;
     output.result(
         format!(
-            "{} restores completely: {} rows, the heads of {} wallets and the audit logs of {} groups are equal; the data keys of {} sample wallets open; restoring {} took {:.1} s",
-            found.name, drilled.rows, drilled.wallets, drilled.groups, drilled.keys,
+            "{} restores completely: {} rows, the heads of {} and the audit logs of {} groups are equal; the data keys of {} sample wallets open; restoring {} took {:.1} s",
+            found.name, drilled.rows, counted(drilled.wallets, "wallet"), drilled.groups, drilled.keys,
             HumanBytes(drilled.bytes), drilled.restore_ms as f64 / 1e3
         ),
         &json!({
@@ -356,6 +356,11 @@ pub(super) async fn journal(
     }
 }
 
+/// Returns "1 group" or "2 groups".
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Whether the journal is continued after this error: it survives outages of nodes and of the archive.
 fn is_transient(error: &BackupError) -> bool {
     error.is_transient() || matches!(error, BackupError::Archive(_))
@@ -389,18 +394,25 @@ pub(super) async fn restore(
         backup::restore(&archive, &found, part, &journal, &trust, nodes, &report).await?;
     bar.clear();
     let skipped = restored.skipped_groups;
+    let skipped_groups = counted(skipped as u64, "group");
     let applied = match restored.journal {
         None => "without a journal".to_owned(),
-        Some(_) if skipped > 0 => format!("with the journal of another run in {skipped} groups"),
+        Some(_) if skipped > 0 => format!("with the journal of another run in {skipped_groups}"),
+        Some(reach) if part != backup::Part::WHOLE => format!(
+            "and its share of the journal, which has {} for all parts and reaches at least to {}",
+            counted(reach.deltas, "membership change"),
+            backup::time_text(reach.reaches_ms)
+        ),
         Some(reach) => format!(
-            "and {} membership changes of the journal, which reaches at least to {}",
-            reach.deltas,
+            "and {} of the journal, which reaches at least to {}",
+            counted(reach.deltas, "membership change"),
             backup::time_text(reach.reaches_ms)
         ),
     };
     if skipped > 0 {
+        let them = if skipped == 1 { "it" } else { "them" };
         output.warning(&format!(
-            "another run has restored {skipped} groups, and this run has not changed them; a later journal needs a fresh cluster"
+            "another run has restored {skipped_groups}, and this run has not changed {them}; a later journal needs a fresh cluster"
         ));
     }
     // A journal without changes is written once a day.
@@ -415,12 +427,12 @@ pub(super) async fn restore(
     let mut subject = found.name.clone();
     if part != backup::Part::WHOLE {
         subject = format!("part {part} of {subject}");
-        output.note("`holdfast admin status` reports an outage while any part is missing");
+        output.note("the restore is complete when every part is restored");
     }
     output.result(
         format!(
-            "{subject} is restored: {} wallets, {} rows, {applied}; the data keys of {} sample wallets open",
-            restored.wallets, restored.rows, restored.keys
+            "{subject} is restored: {}, {} rows, {applied}; the data keys of {} sample wallets open",
+            counted(restored.wallets, "wallet"), restored.rows, restored.keys
         ),
         &json!({
             "restored": found.name, "hash": hex::encode(found.hash), "rows": restored.rows,

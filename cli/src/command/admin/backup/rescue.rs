@@ -38,10 +38,10 @@ pub(super) async fn run(
     let RescueReport { name, manifest, groups, lost_slots, mut problems } = rescued?;
     let reaches_ms = groups.iter().map(|group| group.reaches_ms).max().unwrap_or(0);
     let mut text = format!(
-        "{name}: {} wallets and {} rows rescued, with their journal; read back\n\
+        "{name}: {} and {} rows rescued, with their journal; read back\n\
          they reach to these entries, at most to {}:\n\
          GROUP  LAST ENTRY  ONLY IN LOG  LAST CHANGE",
-        manifest.wallets(),
+        super::counted(manifest.wallets(), "wallet"),
         rows(&manifest),
         time_text(reaches_ms),
     );
