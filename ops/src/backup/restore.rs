@@ -37,11 +37,14 @@ use super::upload::{NodeWindows, REQUEST_BYTES, Upload};
 use super::{Phase, Progress, Report, damage, room};
 use crate::cluster::nodes::Nodes;
 
+mod same_journal;
+
 /// A node serves two exports at once, so the parts of a restore wait for each other's.
 const BUSY_WAIT_MAX: Duration = Duration::from_secs(600);
 const BUSY_PAUSE: Duration = Duration::from_millis(200);
-const SAME_RESTORE: &str = "a restore that has begun continues only with the same backup, and the same choice of \
-                            --journal or --without-journal; otherwise restore into a fresh cluster";
+const SAME_RESTORE: &str = "a restore that has begun continues only with the same backup, the same state of the \
+                            journal in all parts, and the same choice of --journal or --without-journal; otherwise \
+                            restore into a fresh cluster";
 
 /// The journal for a restore.
 pub enum Journal {
@@ -87,7 +90,8 @@ pub fn restore<'a>(
     async move {
         let groups = part.groups(&backup.manifest)?;
         let verified = VerifiedBackup::read(archive, backup, &groups, journal, trust, report).await;
-        let verified = damage::recorded(archive, &backup.name, verified).await?;
+        let mut verified = damage::recorded(archive, &backup.name, verified).await?;
+        verified.choose_id(nodes, part, report).await?;
         let target = verified.check_target(nodes).await?;
         let opened = keys::open(&verified.keys, KeySource::Cluster(nodes)).await?;
         if opened.opened == 0 {
@@ -122,6 +126,8 @@ pub(super) struct VerifiedBackup<'a> {
     /// The keys that the restored cluster will need.
     pub(super) keys: KeyUse,
     journal: Option<VerifiedJournal>,
+    /// Whether the restore has begun with a part that has read a shorter journal.
+    has_journal_grown: bool,
 }
 
 impl<'a> VerifiedBackup<'a> {
@@ -157,7 +163,18 @@ impl<'a> VerifiedBackup<'a> {
             None => types::tagged("holdfast/1 restore without journal", &[&backup.hash]),
         };
         let regions = cluster.regions;
-        Ok(VerifiedBackup { id, archive, backup, trust, regions, slots, sizes, keys, journal })
+        Ok(VerifiedBackup {
+            id,
+            archive,
+            backup,
+            trust,
+            regions,
+            slots,
+            sizes,
+            keys,
+            journal,
+            has_journal_grown: false,
+        })
     }
 
     /// Restores these groups of the backup into a fresh cluster.
@@ -179,20 +196,21 @@ impl<'a> VerifiedBackup<'a> {
             room::check(&nodes.status().await?, &whole)?;
         }
         if target.needs_slots {
-            self.restore_slots(nodes).await?;
+            let restored = self.restore_slots(nodes).await;
+            self.explain_other_restore(nodes, restored).await?;
         }
         let mut remainders = Vec::new();
+        let mut has_sent_wallets = false;
         // With group 1, the cluster also closes the wallet groups of other parts.
         for group in groups {
             let begun = upload(group.meta.group).step(Step::Begin(RestoreBegin {})).await;
-            if matches!(&begun, Err(BackupError::Request(error)) if error.has_code("not_empty"))
-                && self.check_target(nodes).await?.has_begun
-            {
-                let reason = format!("this cluster has another restore; {SAME_RESTORE}");
-                return Err(BackupError::Refused(reason));
-            }
-            let begun = begun?;
+            let begun = self.explain_other_restore(nodes, begun).await?;
+            has_sent_wallets |=
+                group.meta.group.holds_wallets() && (begun.finished || begun.rows > 0);
             remainders.extend((!begun.finished).then(|| remainder(group, begun.rows)));
+        }
+        if self.has_journal_grown {
+            same_journal::admit_grown_journal(part, has_sent_wallets, report)?;
         }
         // All groups exist now, and have told which rows an earlier run has sent.
         room::check(&nodes.status().await?, &remainders)?;
@@ -224,6 +242,17 @@ impl<'a> VerifiedBackup<'a> {
             journal: self.journal.as_ref().map(|journal| journal.reach),
             skipped_groups: is_new.iter().filter(|is_new| !**is_new).count(),
         })
+    }
+
+    /// Adds the remedy if a step was refused because another restore has begun.
+    async fn explain_other_restore<T>(&self, nodes: &Nodes, step: Result<T>) -> Result<T> {
+        if matches!(&step, Err(BackupError::Request(error)) if error.has_code("not_empty"))
+            && self.check_target(nodes).await?.has_begun
+        {
+            let reason = format!("this cluster has another restore; {SAME_RESTORE}");
+            return Err(BackupError::Refused(reason));
+        }
+        step
     }
 
     /// Gives the cluster the backup's groups and slots, unless another part has just done that and begun to send rows.
@@ -387,7 +416,7 @@ struct GroupState {
     regions: Vec<u8>,
     slots: Option<SlotMapRow>,
     has_wallets: bool,
-    /// Hash of the backup whose restore was completed in this group.
+    /// The id of the restore that was completed in this group.
     restored_from: Option<[u8; 32]>,
 }
 

@@ -1,6 +1,10 @@
 //! Restores that several programs share.
 
+use std::path::PathBuf;
+
 use client::{ClientError, Refusal, Wallet};
+use proto::admin::restore_request::Step;
+use proto::admin::{RestoreBegin, RestoreRequest};
 use tests::{ClusterPlan, GROUP, TestCluster, push_record, text};
 
 use crate::backups::bodies;
@@ -22,11 +26,104 @@ async fn backed_up() -> (TestCluster, Vec<(Wallet, crypto::RecoveryCode)>, impl 
     (cluster, wallets, move |part: &str| format!("--backup {name} --part {part}"))
 }
 
+/// Copies the journal, and then revokes a device of this wallet. Returns the copy and the device.
+async fn revoke_after_a_copy(
+    lost: &TestCluster,
+    (phone, code): &mut (Wallet, crypto::RecoveryCode),
+) -> (PathBuf, Wallet) {
+    let stolen = lost.add_device(code, "stolen").await;
+    lost.write_journal().await;
+    let earlier = lost.scratch().join("earlier");
+    testkit::copy_directory(&lost.archive(), &earlier);
+
+    phone.pull().await.unwrap();
+    phone.members_mut().revoke(stolen.device()).await.unwrap();
+    lost.write_journal().await;
+    (earlier, stolen)
+}
+
+async fn assert_revoked(mut device: Wallet, target: &TestCluster) {
+    device.reconnect(target.settings()).unwrap();
+    let refused = device.pull().await.unwrap_err();
+    assert!(matches!(refused, ClientError::Refused(Refusal::NotActive(_))), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_journal_than_that_of_the_first_part_is_refused() {
+    let (lost, mut wallets, part) = backed_up().await;
+    let (earlier, stolen) = revoke_after_a_copy(&lost, &mut wallets[0]).await;
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+    target.restore_with_journal(&lost, &part("1/2")).await.succeeded();
+
+    for options in [part("2/2"), String::new()] {
+        let refused =
+            target.restore(&lost, &format!("--journal {} {options}", text(&earlier))).await;
+        refused.failed(1, "name the journal that the first part has read");
+    }
+
+    target.restore_with_journal(&lost, &part("2/2")).await.succeeded();
+    assert_revoked(stolen, &target).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_journal_that_has_grown_continues_a_restore_but_begins_no_further_part() {
+    let (lost, mut wallets, part) = backed_up().await;
+    let (earlier, stolen) = revoke_after_a_copy(&lost, &mut wallets[0]).await;
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+    target
+        .restore(&lost, &format!("--journal {} {}", text(&earlier), part("1/2")))
+        .await
+        .succeeded();
+
+    let further = target.restore_with_journal(&lost, &part("2/2")).await;
+    let repeated = target.restore_with_journal(&lost, &part("1/2")).await;
+    let whole = target.restore_with_journal(&lost, "").await;
+
+    further.failed(1, "restore all parts into a fresh cluster");
+    assert!(repeated.err.contains("has restored 1 group,"), "{repeated:?}");
+    for continued in [repeated, whole] {
+        assert!(continued.err.contains("may lack revocations"), "{continued:?}");
+        continued.succeeded();
+    }
+    assert_revoked(stolen, &target).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn parts_continue_a_restore_that_only_the_hash_of_its_backup_names() {
+    let (lost, mut wallets, _) = backed_up().await;
+    let hash = lost.back_up().await["hash"].as_str().map(hex::decode).unwrap().unwrap();
+    let (_, stolen) = revoke_after_a_copy(&lost, &mut wallets[0]).await;
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+    // Released programs begin with this request, and so does a restore without parts.
+    let step = Some(Step::Begin(RestoreBegin {}));
+    let begin = RestoreRequest { group: 1, request_id: vec![7; 32], backup: hash, step };
+    target.admin(0).await.restore(begin).await.unwrap();
+
+    for options in ["--part 1/2", "--part 2/2"] {
+        let continued = target.restore_with_journal(&lost, options).await;
+
+        assert!(continued.err.contains("cannot compare the journals"), "{continued:?}");
+        continued.succeeded();
+    }
+    assert_revoked(stolen, &target).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_names_all_closed_groups() {
+    let (lost, _, part) = backed_up().await;
+    let target = TestCluster::start_for_restore(&lost, 3).await;
+
+    target.restore(&lost, &format!("--without-journal {}", part("1/2"))).await.succeeded();
+
+    let outage = target.status(0).await.unwrap().outage;
+    assert!(outage.contains("groups 2, 3 are closed"), "{outage}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_that_run_at_once_restore_every_wallet_with_its_journal() {
     let (lost, mut wallets, part) = backed_up().await;
     let (phone, code) = &mut wallets[0];
-    let mut stolen = lost.add_device(code, "stolen").await;
+    let stolen = lost.add_device(code, "stolen").await;
     phone.pull().await.unwrap();
     phone.members_mut().revoke(stolen.device()).await.unwrap();
     lost.write_journal().await;
@@ -39,9 +136,7 @@ async fn parts_that_run_at_once_restore_every_wallet_with_its_journal() {
         assert_eq!(finished.succeeded()["wallets"], 1);
     }
 
-    stolen.reconnect(target.settings()).unwrap();
-    let refused = stolen.pull().await.unwrap_err();
-    assert!(matches!(refused, ClientError::Refused(Refusal::NotActive(_))), "{refused}");
+    assert_revoked(stolen, &target).await;
     for (number, (phone, code)) in wallets.iter().enumerate().skip(1) {
         let tablet = target.add_device(code, &format!("tablet {number}")).await;
         assert!(bodies(&tablet) == bodies(phone), "the records differ");
@@ -125,8 +220,10 @@ async fn a_part_sends_no_keys_of_an_epoch_that_an_earlier_part_did_not_know() {
     lost.write_journal().await;
 
     let refused = target.restore_with_journal(&lost, &part("1/2")).await;
+    let whole = target.restore_with_journal(&lost, "").await;
 
     refused.failed(1, "has begun with another state of the journal");
+    whole.failed(1, "whose key epochs do not open these wallets");
     target
         .restore(&lost, &format!("--journal {} {}", text(&earlier), part("1/2")))
         .await

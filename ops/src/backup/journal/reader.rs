@@ -124,6 +124,17 @@ impl VerifiedJournal {
         Ok(journal)
     }
 
+    /// A hash of the position at which each group's journal ends. Copies with the same deltas have the same hash.
+    pub(in crate::backup) fn hash_of_ends(&self) -> [u8; 32] {
+        let groups = self.runs.chunk_by(|run, next| run.group == next.group);
+        let mut ends = Vec::new();
+        for last in groups.filter_map(<[Run]>::last) {
+            ends.extend(last.group.0.to_be_bytes());
+            ends.extend(last.next.to_be_bytes());
+        }
+        types::tagged("holdfast/1 ends of a journal", &[&ends])
+    }
+
     /// Verifies and adds the segments of a group that end after `start`. `end` is the last position and hash according to
     /// the reach file; a segment must end there.
     async fn read_group(
