@@ -91,7 +91,9 @@ async fn a_journal_that_has_grown_continues_a_restore_but_begins_no_further_part
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_continue_a_restore_that_only_the_hash_of_its_backup_names() {
     let (lost, mut wallets, _) = backed_up().await;
-    let hash = lost.back_up().await["hash"].as_str().map(hex::decode).unwrap().unwrap();
+    let backup = lost.back_up().await;
+    let name = backup["backup"].as_str().unwrap();
+    let hash = hex::decode(backup["hash"].as_str().unwrap()).unwrap();
     let (_, stolen) = revoke_after_a_copy(&lost, &mut wallets[0]).await;
     let target = TestCluster::start_for_restore(&lost, 3).await;
     // Released programs begin with this request, and so does a restore without parts.
@@ -99,8 +101,10 @@ async fn parts_continue_a_restore_that_only_the_hash_of_its_backup_names() {
     let begin = RestoreRequest { group: 1, request_id: vec![7; 32], backup: hash, step };
     target.admin(0).await.restore(begin).await.unwrap();
 
-    for options in ["--part 1/2", "--part 2/2"] {
-        let continued = target.restore_with_journal(&lost, options).await;
+    for part in ["1/2", "2/2"] {
+        let options = format!("--backup {name} --part {part}");
+
+        let continued = target.restore_with_journal(&lost, &options).await;
 
         assert!(continued.err.contains("cannot compare the journals"), "{continued:?}");
         continued.succeeded();

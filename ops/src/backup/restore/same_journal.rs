@@ -1,7 +1,7 @@
 //! Keeps the parts of a restore to one state of the journal.
 //!
 //! Nodes accept the steps of only one restore, which 32 bytes name. A restore that begins with a part puts the state of
-//! its journal into that id. Later runs read the id from group 1, compare their own journal, and continue under that id.
+//! its journal into that id. Later runs read the id from group 1, compare their journal, and continue under that id.
 //!
 //! Group 1 shows the id only when it is finished, which is before any wallet arrives. Until then, only a run with the
 //! same journal can continue.
