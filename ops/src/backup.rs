@@ -104,6 +104,8 @@ pub enum Progress {
     Bytes(u64),
     /// A message for the operator.
     Note(String),
+    /// A risk on which the operator must decide.
+    Warning(String),
 }
 
 /// Receives progress events.

@@ -42,6 +42,10 @@ async fn revoke_after_a_copy(
     (earlier, stolen)
 }
 
+fn has_warning(stderr: &str, words: &str) -> bool {
+    stderr.lines().any(|line| line.contains("warning") && line.contains(words))
+}
+
 async fn assert_revoked(mut device: Wallet, target: &TestCluster) {
     device.reconnect(target.settings()).unwrap();
     let refused = device.pull().await.unwrap_err();
@@ -82,7 +86,7 @@ async fn a_journal_that_has_grown_continues_a_restore_but_begins_no_further_part
     further.failed(1, "restore all parts into a fresh cluster");
     assert!(repeated.err.contains("has restored 1 group,"), "{repeated:?}");
     for continued in [repeated, whole] {
-        assert!(continued.err.contains("may lack revocations"), "{continued:?}");
+        assert!(has_warning(&continued.err, "may lack revocations"), "{continued:?}");
         continued.succeeded();
     }
     assert_revoked(stolen, &target).await;
@@ -106,7 +110,7 @@ async fn parts_continue_a_restore_that_only_the_hash_of_its_backup_names() {
 
         let continued = target.restore_with_journal(&lost, &options).await;
 
-        assert!(continued.err.contains("cannot compare the journals"), "{continued:?}");
+        assert!(has_warning(&continued.err, "cannot compare the journals"), "{continued:?}");
         continued.succeeded();
     }
     assert_revoked(stolen, &target).await;

@@ -46,6 +46,7 @@ impl<'a> Bar<'a> {
             Progress::Bytes(more) => self.bar.inc(more),
             Progress::Skipped(bytes) => self.bar.dec_length(bytes),
             Progress::Note(note) => return self.bar.suspend(|| self.output.note(note)),
+            Progress::Warning(risk) => return self.bar.suspend(|| self.output.warning(&risk)),
         }
         self.draw(&format!("{}: {}", self.bar.prefix(), HumanBytes(self.bar.position())));
     }

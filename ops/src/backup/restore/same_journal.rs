@@ -62,9 +62,10 @@ impl VerifiedBackup<'_> {
         self.id = first.0;
 
         if first.0 == whole && part != Part::WHOLE {
-            let note = "this restore has begun without --part or with an older program, so it cannot compare the \
-                        journals of its parts; check that all parts report the same number of membership changes";
-            report(Progress::Note(note.into()));
+            let risk = "this restore has begun without --part or with an older program, so it cannot compare the \
+                        journals of its parts, and an older journal lets revoked devices in again; check that all \
+                        parts report the same number of membership changes";
+            report(Progress::Warning(risk.into()));
         }
         if first.0 == whole || first == own {
             return Ok(());
@@ -97,7 +98,7 @@ pub(super) fn admit_grown_journal(
             "{problem}, or accept this and continue without --part"
         )));
     }
-    report(Progress::Note(format!("{problem}, unless you accept this")));
+    report(Progress::Warning(format!("{problem}, unless you accept this")));
     Ok(())
 }
 
