@@ -6,7 +6,7 @@ use crypto::{EpochKey, ServerKeyring};
 use kms::Epochs;
 use proto::admin::{EpochRequest, InviteRequest, KeysReply, KeysRequest};
 use proto::v1::approvals_client::ApprovalsClient;
-use proto::v1::{CreateRequest, OpenMailboxRequest, SendRequest};
+use proto::v1::{CreateRequest, SendRequest};
 use raft::OperationId;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -19,7 +19,7 @@ use types::limits::MAIL_MAX;
 use types::{GroupId, RegisterId, RequestId};
 
 use crate::support::authority::as_operator;
-use crate::support::client::{Held, new_rng};
+use crate::support::client::new_rng;
 use crate::support::cluster::Cluster;
 use crate::support::owner::Owner;
 use crate::support::{PATIENCE, code};
@@ -32,13 +32,6 @@ async fn keys(cluster: &Cluster) -> KeysReply {
 
 async fn public(cluster: &Cluster) -> Reader {
     cluster.node.read(GroupId::PUBLIC).await.unwrap()
-}
-
-async fn open_mailbox(cluster: &Cluster, held: &Held, mailbox: u8) -> String {
-    let (mailbox, message) = (vec![mailbox; 16].into(), vec![0].into());
-    let request = OpenMailboxRequest { mailbox, message, by_digits: false };
-    let request = cluster.with_session(held, "/holdfast.v1.Approvals/Open", request);
-    code(ApprovalsClient::new(cluster.routes.clone()).open(request).await)
 }
 
 async fn store(cluster: &Cluster, register: Register) {
@@ -119,7 +112,7 @@ async fn a_used_invitation_leaves_the_permanent_registers_and_the_journal_says_s
 async fn mail_counts_against_the_quota_of_the_wallet_that_opened_the_mailbox() {
     let (cluster, _, held) = Cluster::with_wallet().await;
     for mailbox in [1, 2] {
-        assert_eq!(open_mailbox(&cluster, &held, mailbox).await, "ok");
+        assert_eq!(cluster.open_mailbox(&held, mailbox).await, "ok");
     }
     let send = async |mailbox, number, bytes| {
         let (mailbox, message) = (vec![mailbox; 16].into(), vec![0; bytes].into());
@@ -140,7 +133,7 @@ async fn actions_under_a_clock_that_was_ahead_use_up_no_later_quota() {
     let (cluster, owner, _) = Cluster::with_wallet().await;
     let open = async |mailbox| {
         let held = cluster.open(owner.wallet(), &owner.phone).await.unwrap();
-        open_mailbox(&cluster, &held, mailbox).await
+        cluster.open_mailbox(&held, mailbox).await
     };
     cluster.advance_clock(40 * DAY);
     let mut mailbox = 0;

@@ -14,7 +14,7 @@ use types::{Challenge, ChallengeUse, ClusterId, MemberId, WalletId};
 use crate::support::client::{
     Held, LINKS, PULL, new_key, new_rng, pull_all, sign, sign_invitation,
 };
-use crate::support::cluster::Cluster;
+use crate::support::cluster::{Cluster, Member};
 use crate::support::owner::{Change, Owner};
 use crate::support::{code, detail};
 
@@ -237,4 +237,13 @@ async fn recovery_attempts_are_limited_per_locator_and_in_total() {
     for expected in ["ok", "ok", "busy"] {
         assert_eq!(code(recover(&cluster, &known, &right, &new_key()).await), expected);
     }
+}
+
+/// After a restart, a node accepts sessions before it has replayed the slots of the cluster.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_does_not_know_the_slots_does_not_deny_that_a_wallet_exists() {
+    let (_cluster, _, held) = Cluster::with_wallet().await;
+    let starting = Member::without_cluster().await;
+
+    assert_eq!(starting.open_mailbox(&held, 1).await, "no_cluster");
 }

@@ -38,8 +38,12 @@ pub(crate) fn distinct(memberships: Vec<Membership>) -> Vec<Membership> {
 }
 
 impl Context {
+    /// `None` if the cluster has no such wallet. Fails on a node that cannot know that yet.
     pub(crate) async fn members_of(&self, wallet: WalletId) -> Result<Option<Membership>> {
-        let Some(group) = self.node.group_of(&wallet) else { return Ok(None) };
+        let group = match self.group_of(&wallet) {
+            Err(ServiceError::Region(_)) => return Ok(None),
+            group => group?,
+        };
         let mut found =
             self.members(group, Wallets::Wallet(wallet.as_bytes().to_vec().into())).await?;
         if found.moved.is_empty() {

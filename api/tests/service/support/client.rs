@@ -7,13 +7,14 @@ use crypto::es256::SoftwareKey;
 use crypto::{MemberKeys, SoftwareMember, dpop, sign_challenge};
 use futures::TryStreamExt;
 use proto::admin::admin_client::AdminClient;
+use proto::v1::approvals_client::ApprovalsClient;
 use proto::v1::devices_client::DevicesClient;
 use proto::v1::pull_reply::Part;
 use proto::v1::recovery_client::RecoveryClient;
 use proto::v1::wallets_client::WalletsClient;
 use proto::v1::{
-    ChallengeReply, ChallengeRequest, CreateRequest, LinksRequest, OpenSessionRequest, PullReply,
-    PullRequest, PushReply, PushRequest, Session, SignedLink,
+    ChallengeReply, ChallengeRequest, CreateRequest, LinksRequest, OpenMailboxRequest,
+    OpenSessionRequest, PullReply, PullRequest, PushReply, PushRequest, Session, SignedLink,
 };
 use rand::SeedableRng;
 use rand::rngs::StdRng;
@@ -22,6 +23,7 @@ use tonic::{Request, Status, Streaming};
 use types::{Challenge, ChallengeUse, ClusterId, Commit, RecordId, Suite, WalletId};
 
 use super::cluster::{Cluster, Member};
+use super::code;
 use super::owner::{Change, Owner};
 
 pub const PULL: &str = "/holdfast.v1.Wallets/Pull";
@@ -168,6 +170,14 @@ impl Member {
         let message = LinksRequest { wallet: held.session.wallet.clone(), from };
         let request = self.with_session(held, LINKS, message);
         self.devices().links(request).await?.into_inner().try_collect().await
+    }
+
+    /// Begins a pairing, and returns the code of the response.
+    pub async fn open_mailbox(&self, held: &Held, mailbox: u8) -> String {
+        let mailbox = vec![mailbox; 16].into();
+        let request = OpenMailboxRequest { mailbox, message: vec![0].into(), by_digits: false };
+        let request = self.with_session(held, "/holdfast.v1.Approvals/Open", request);
+        code(ApprovalsClient::new(self.routes.clone()).open(request).await)
     }
 
     /// A request to a method, with token and proof.

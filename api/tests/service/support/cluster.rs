@@ -186,6 +186,11 @@ impl Cluster {
 }
 
 impl Member {
+    /// Starts a node that has the clusters' epoch key, but knows no cluster.
+    pub async fn without_cluster() -> Self {
+        Self::start(0, &Certificate::authority("test CA"), &Setup::default(), Arc::default()).await
+    }
+
     async fn start(at: usize, ca: &Certificate, setup: &Setup, ahead_s: Arc<AtomicU64>) -> Self {
         let directory = TempDir::new().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
