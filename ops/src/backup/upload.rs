@@ -49,7 +49,7 @@ struct NodeLoad {
 }
 
 impl NodeLoad {
-    /// This part's share of [`NODE_WINDOW`]. Each group gets the same, whichever part sends it.
+    /// This part's share of [`NODE_WINDOW`]. It is proportional to the number of groups that the part sends.
     fn window(self, part_count: usize) -> usize {
         let share = match self.own_groups {
             // The node may become a leader later.
