@@ -31,7 +31,7 @@ pub(crate) enum KeyCommand {
     Advance {
         #[command(flatten)]
         key: KeyArgs,
-        /// The oldest epoch that `admin keys status` does not show as destroyed.
+        /// The oldest epoch that `admin keys status` shows as neither destroyed nor destroying.
         #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=100_000))]
         epoch: u32,
     },

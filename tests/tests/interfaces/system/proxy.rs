@@ -180,8 +180,7 @@ async fn check_ciphertext_passes(client: &reqwest::Client, endpoint: &str, walle
 async fn check_clients(nginx: Command, firewall: Option<&Path>) {
     let [port, default_port] = [free_port(), free_port()];
     let endpoint = format!("https://{}", port.address());
-    let plan = ClusterPlan::of(3).setting("advertise.public", endpoint.as_str());
-    let cluster = plan.setting("listen.allowed_origins", vec![PAGE]).start().await;
+    let cluster = ClusterPlan::of(3).setting("listen.allowed_origins", vec![PAGE]).start().await;
     let _nginx = start(nginx, firewall, &cluster, [&port, &default_port]).await;
     let ca = cluster.ca();
     let mut pooled = http::connect(&cluster, http::tls(&cluster, &["http/1.1"])).await.unwrap();
