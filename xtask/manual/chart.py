@@ -7,7 +7,6 @@ PAGE = Path(__file__).resolve().parents[2] / "docs/performance.md"
 PANELS = {
     "pulls/s of a changed record": "Reads a second",
     "pushes/s, 64 clients": "Writes a second",
-    "memory of a node": "Memory of a node, MiB",
 }
 SYSTEMS = {"Holdfast": "#2149c9", "etcd": "#98a2b3", "Vault": "#98a2b3"}
 PANEL_WIDTH = 290
