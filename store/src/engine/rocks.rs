@@ -33,6 +33,7 @@ mod gaps;
 mod group_rows;
 mod links;
 mod lock;
+mod log_chain;
 mod message;
 mod open_views;
 mod options;
@@ -123,10 +124,12 @@ impl RocksEngine {
         reserve_bytes: u64,
     ) -> Result<Self, Fault> {
         let lock = DirectoryLock::take(directory)?;
-        let failed = |cause| open_fault(directory, cause);
-        let (mut database, columns) = options::open(directory, memory).map_err(failed)?;
-        let pace = Pace::start(&mut database);
-        let db = DB::open_cf_descriptors(&database, directory, columns).map_err(failed)?;
+        let opened = log_chain::open_to_serve(|chain| {
+            let (mut database, columns) = options::open(directory, memory, chain)?;
+            let pace = Pace::start(&mut database);
+            Ok((DB::open_cf_descriptors(&database, directory, columns)?, pace))
+        });
+        let (db, pace) = opened.map_err(|cause| open_fault(directory, cause))?;
         blobs::delete_unused(&db)?;
         let engine = RocksEngine { pace, ..RocksEngine::new(db, lock) };
         engine.gaps.load(&engine)?;

@@ -141,6 +141,24 @@ fn an_earlier_file_of_the_log_without_its_end_stops_the_start() {
     }
 }
 
+/// After failed writes, a link may skip a file. A link to a file that is gone must not pass for that.
+#[test]
+fn a_lost_file_in_the_middle_of_the_log_stops_the_start() {
+    let directory = directory();
+    let engine = open(directory.path()).unwrap();
+    for n in 0..3 {
+        put(&engine, Column::Log, n, &[n]).unwrap();
+        put(&engine, Column::Meta, n, &[n]).unwrap();
+        engine.flush(Column::Meta).unwrap();
+    }
+    let copy = copy_of(directory.path());
+
+    std::fs::remove_file(&files(copy.path(), "log")[1]).unwrap();
+
+    let fault = open(copy.path()).err().expect("an entry is missing");
+    assert!(fault.suspect().unwrap().is_corruption, "{fault}");
+}
+
 #[test]
 fn the_layout_of_tables_is_pinned_beside_the_other_options() {
     let directory = directory();

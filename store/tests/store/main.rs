@@ -16,6 +16,7 @@ mod epochs;
 mod erasure;
 mod expiry;
 mod formats;
+mod full_disk;
 mod levels;
 mod model;
 mod receipts;

@@ -9,6 +9,7 @@ use rocksdb::{
 };
 use rustix::process::{Resource, getrlimit};
 
+use super::log_chain::LogChain;
 use crate::engine::{Column, Direction};
 
 /// Memory limits of the database, in bytes.
@@ -41,6 +42,7 @@ const FILTERED_PREFIX: usize = 47;
 pub(super) fn open(
     directory: &Path,
     memory: Memory,
+    chain: LogChain,
 ) -> Result<(Options, Vec<ColumnFamilyDescriptor>), rocksdb::Error> {
     // An LRU cache of this size has shards of at most 1 MiB, in which the filters of files evict each other.
     let cache = Cache::new_hyper_clock_cache(memory.block_cache, 0);
@@ -53,7 +55,7 @@ pub(super) fn open(
     }
     // Space that one file has allocated ahead is missing for the others on a disk that is nearly full.
     let mut database = of_database(memory).get_options_from_string("allow_fallocate=false")?;
-    if !lost_its_log(directory) {
+    if chain == LogChain::Kept && !lost_its_log(directory) {
         // A write-ahead log file without its end, followed by another file, is damage. The replay mode
         // below would take it for complete and continue with the next one (decision 0095).
         database = database.get_options_from_string("track_and_verify_wals=true")?;
@@ -65,8 +67,9 @@ pub(super) fn open(
 pub(super) fn open_damaged(
     directory: &Path,
     memory: Memory,
+    chain: LogChain,
 ) -> Result<(Options, Vec<ColumnFamilyDescriptor>), rocksdb::Error> {
-    let (mut database, _) = open(directory, memory)?;
+    let (mut database, _) = open(directory, memory, chain)?;
     database.create_if_missing(false);
     database.set_paranoid_checks(false);
     database.set_max_open_files(few_files());

@@ -6,7 +6,7 @@ use rocksdb::{DB, DBRecoveryMode};
 use tempfile::TempDir;
 
 use super::lock::DirectoryLock;
-use super::{Database, Memory, RocksEngine, links, open_fault, options, spares};
+use super::{Database, Memory, RocksEngine, links, log_chain, open_fault, options, spares};
 use crate::engine::Column;
 use crate::fault::{Fault, Place};
 
@@ -17,15 +17,18 @@ fn has_damaged_log(directory: &Path) -> bool {
 }
 
 fn open_damaged(directory: &Path, memory: Memory) -> Result<DB, rocksdb::Error> {
-    let (database, columns) = options::open_damaged(directory, memory)?;
-    DB::open_cf_descriptors_read_only(&database, directory, columns, false)
+    log_chain::open(|chain| {
+        let (database, columns) = options::open_damaged(directory, memory, chain)?;
+        DB::open_cf_descriptors_read_only(&database, directory, columns, false)
+    })
 }
 
 impl RocksEngine {
     /// Opens only log and votes, the node's promises to its peers, for reading. Fails if they are damaged
     /// themselves.
     pub fn open_log_only(directory: &Path, memory: Memory) -> Result<Self, Fault> {
-        let db = options::open(directory, memory).and_then(|(mut database, columns)| {
+        let db = log_chain::open(|chain| {
+            let (mut database, columns) = options::open(directory, memory, chain)?;
             database.create_if_missing(false);
             let kept = columns.into_iter().filter(|column| column.name() != Column::State.name());
             DB::open_cf_descriptors_read_only(&database, directory, kept, false)
@@ -52,7 +55,8 @@ impl RocksEngine {
         let linked = spares::replace_in_links(directory, &tables.unwrap_or_default())
             .map_err(|cause| links::fault(directory, cause))?;
         let directory = linked.as_ref().map_or(directory, TempDir::path);
-        let db = options::open(directory, Memory::default()).and_then(|(mut database, columns)| {
+        let db = log_chain::open(|chain| {
+            let (mut database, columns) = options::open(directory, Memory::default(), chain)?;
             database.create_if_missing(false);
             database.set_max_open_files(options::few_files());
             if skips_damage {

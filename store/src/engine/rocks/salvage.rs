@@ -27,8 +27,8 @@ use super::message::table_number;
 use super::progress::Progress;
 use super::unreadable::DamagedRows;
 use super::{
-    END, Memory, RocksEngine, all_keys, disk_fault, handle, open_fault, options, path_of, range_of,
-    spares, tables,
+    END, Memory, RocksEngine, all_keys, disk_fault, handle, log_chain, open_fault, options,
+    path_of, range_of, spares, tables,
 };
 use crate::device;
 use crate::engine::{Batch, Column, Durability, Engine, EngineView, KeyRange, KeyRanges};
@@ -215,9 +215,11 @@ impl Salvage {
     }
 
     fn open_copy(&self, directory: &Path) -> Result<DB, Fault> {
-        options::open_damaged(directory, self.memory)
-            .and_then(|(database, columns)| DB::open_cf_descriptors(&database, directory, columns))
-            .map_err(|cause| open_fault(directory, cause))
+        let opened = log_chain::open(|chain| {
+            let (database, columns) = options::open_damaged(directory, self.memory, chain)?;
+            DB::open_cf_descriptors(&database, directory, columns)
+        });
+        opened.map_err(|cause| open_fault(directory, cause))
     }
 
     /// Reads one key of the old database. That can succeed in a lost range, if a newer file has the key.

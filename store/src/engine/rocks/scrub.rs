@@ -10,7 +10,8 @@ use rocksdb::DB;
 
 use super::files::{self, StoredFile, Verdict};
 use super::{
-    Memory, blob_file, disk_fault, handle, links, open_fault, options, spares, tables, walk,
+    Memory, blob_file, disk_fault, handle, links, log_chain, open_fault, options, spares, tables,
+    walk,
 };
 use crate::device;
 use crate::engine::{Column, Direction, DiskError, KeyRanges};
@@ -119,11 +120,13 @@ fn read_rows(
 /// Opens the same directory for reading, with empty caches.
 fn open_second_instance(db: &DB) -> Result<DB, Fault> {
     let failed = |cause| open_fault(db.path(), cause);
-    let (mut database, columns) = options::open(db.path(), MEMORY).map_err(failed)?;
-    database.set_max_open_files(options::few_files());
 
     db.disable_file_deletions().map_err(failed)?;
-    let second = DB::open_cf_descriptors_read_only(&database, db.path(), columns, false);
+    let second = log_chain::open(|chain| {
+        let (mut database, columns) = options::open(db.path(), MEMORY, chain)?;
+        database.set_max_open_files(options::few_files());
+        DB::open_cf_descriptors_read_only(&database, db.path(), columns, false)
+    });
     db.enable_file_deletions().map_err(failed)?;
     second.map_err(failed)
 }
