@@ -38,10 +38,12 @@ pub(crate) async fn run(context: Context, operator: Operator) {
     }
 }
 
-/// Asks one node after the other for a resize, until one has begun it. Once the run is over, each is asked only once.
+/// Asks one node after the other for a resize, until one has begun it. In a healed cluster, each is asked only once.
+///
+/// The last fault may stop all nodes. A growth that nothing ended then would refuse the moves of `lifecycle` for minutes.
 async fn resize(context: &Context, operator: &Operator, wallet_groups: u32) {
     let names = &context.access.names;
-    let again = names.iter().cycle().take_while(|_| !context.over.is_cancelled());
+    let again = names.iter().cycle().take_while(|_| !context.healed.is_cancelled());
     for node in names.iter().chain(again) {
         let request = async {
             let request = ResizeGroupsRequest { wallet_groups };
