@@ -11,6 +11,8 @@ use tempfile::TempDir;
 
 use crate::support::replica::{SMALL, directory, pairs};
 
+type Open = fn(&Path) -> Result<RocksEngine, Fault>;
+
 /// A file system of a few MiB. It is unmounted when dropped.
 struct SmallDisk(TempDir);
 
@@ -62,7 +64,7 @@ fn assert_survives(fail: impl Fn(&RocksEngine)) {
     let _ = engine.flush(Column::Log);
     drop(engine);
 
-    let openers: [fn(&Path) -> Result<RocksEngine, Fault>; 4] = [
+    let openers: [Open; 4] = [
         |database| RocksEngine::open_log_only(database, SMALL),
         |database| RocksEngine::inspect(database, SMALL),
         |database| RocksEngine::open_read_only(database, false),
