@@ -85,7 +85,7 @@ pub fn of_machine(machine: &Machine) -> Vec<Finding> {
     match &machine.disk {
         Ok(disk) => check_disk(&mut findings, disk),
         Err(error) => {
-            let remedy = "make data_dir writable for the node's user, or replace the disk";
+            let remedy = "free space, let the node's user write to data_dir, or replace the disk";
             findings.problem("disk", error, remedy);
         }
     }
