@@ -103,9 +103,12 @@ impl Scene {
 
     /// Runs a script that gets the output of `holdfast dev --issuer` in the file `parties.json`.
     async fn check_holder(&mut self, command: &str) {
+        // An earlier call's directory names ports that its node may still hold.
+        let mut directories = (1..).map(|n| self.cluster.scratch().join(format!("dev-{n}")));
+        let directory = directories.find(|directory| !directory.exists()).unwrap();
         let mut dev = Command::new(testkit::server());
         dev.args(["--json", "dev", "--issuer", "--nodes", "1", "--dir"]);
-        dev.arg(self.cluster.scratch().join("dev")).stdout(Stdio::piped()).kill_on_drop(true);
+        dev.arg(directory).stdout(Stdio::piped()).kill_on_drop(true);
         let mut dev = dev.spawn().unwrap();
         let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
         let parties = lines.next_line().await.unwrap().unwrap();
