@@ -46,12 +46,17 @@ impl Mailboxes {
             true => ("approvals without a camera", DIGIT_PAIRINGS_PER_HOUR),
             false => ("approvals", PAIRINGS_PER_HOUR),
         };
-        self.registers.count_action(session, what, mailbox, limit).await?;
-        let owner = self.registers.load(register_id("mailbox owner", mailbox)).await?;
+        let ((), owner, old) = tokio::try_join!(
+            self.registers.count_action(session, what, mailbox, limit),
+            self.registers.load(register_id("mailbox owner", mailbox)),
+            self.load_mail(mailbox, 0),
+        )?;
+
         if owner.value.is_empty() {
             self.registers.swap(&owner, session.wallet.as_bytes(), Retention::Temporary).await?;
         }
-        self.deliver(mailbox, 0, self.cx.clock.now_s().saturating_add(INVITATION_S), message).await
+        let closes_s = self.cx.clock.now_s().saturating_add(INVITATION_S);
+        self.deliver(mailbox, 0, old, closes_s, message).await
     }
 
     /// Adds the next message to an open mailbox.
@@ -63,9 +68,12 @@ impl Mailboxes {
                 "messages after the first have the numbers 1 to 7",
             ));
         }
-        let previous = self.load_mail(mailbox, request.number - 1).await?;
+        let (previous, old) = tokio::try_join!(
+            self.load_mail(mailbox, request.number - 1),
+            self.load_mail(mailbox, request.number),
+        )?;
         let (closes_s, _) = self.read_mail(&previous)?.ok_or(ServiceError::Mailbox)?;
-        self.deliver(mailbox, request.number, closes_s, message).await
+        self.deliver(mailbox, request.number, old, closes_s, message).await
     }
 
     /// Returns a message, which is empty until it has arrived.
@@ -75,15 +83,16 @@ impl Mailboxes {
         Ok(ReceiveReply { message: message.to_vec().into() })
     }
 
+    /// Stores a message in place of `old`. Callers load that with their other registers, which saves a read index.
     async fn deliver(
         &self,
         mailbox: &[u8; 16],
         number: u32,
+        mut old: Loaded,
         closes_s: u64,
         message: &[u8],
     ) -> Result<Delivered> {
         loop {
-            let old = self.load_mail(mailbox, number).await?;
             if let Some((_, stored)) = self.read_mail(&old)? {
                 return if stored == message {
                     Ok(Delivered {})
@@ -99,6 +108,7 @@ impl Mailboxes {
             {
                 return Ok(Delivered {});
             }
+            old = self.load_mail(mailbox, number).await?;
         }
     }
 

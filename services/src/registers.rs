@@ -128,8 +128,10 @@ impl Registers {
         subject: &[u8; 16],
         limit: usize,
     ) -> Result<()> {
-        check_writer(self.cx.members_of(session.wallet).await?, session.member)?;
-        self.count(session.wallet.as_bytes(), what, subject, limit).await
+        let id = register_id(what, session.wallet.as_bytes());
+        let (members, old) = tokio::try_join!(self.cx.members_of(session.wallet), self.load(id))?;
+        check_writer(members, session.member)?;
+        self.add_action(old, what, subject, limit, |_| 1).await
     }
 
     /// Counts one of the actions that a wallet or account has per hour.
@@ -152,9 +154,19 @@ impl Registers {
         limit: usize,
         cost: fn(&[u8]) -> usize,
     ) -> Result<()> {
-        let id = register_id(what, owner);
+        let old = self.load(register_id(what, owner)).await?;
+        self.add_action(old, what, subject, limit, cost).await
+    }
+
+    async fn add_action(
+        &self,
+        mut old: Loaded,
+        what: &'static str,
+        subject: &[u8; 16],
+        limit: usize,
+        cost: fn(&[u8]) -> usize,
+    ) -> Result<()> {
         loop {
-            let old = self.load(id).await?;
             let now_s = self.cx.clock.now_s();
             // Each action is its time, big-endian, and its subject.
             let mut actions = old.value.expose().as_chunks::<24>().0.to_vec();
@@ -175,6 +187,7 @@ impl Registers {
             if self.swap(&old, &actions, Retention::Temporary).await? {
                 return Ok(());
             }
+            old = self.load(old.id).await?;
         }
     }
 }
