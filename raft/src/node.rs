@@ -260,7 +260,8 @@ impl Node {
     /// its client needs the time to find the other side. [`Node::can_read`] keeps trying.
     fn readable(&self, id: GroupId, max_age: Duration) -> Result<Arc<Group>, ReadError> {
         let held = self.inner.groups.get(id).ok_or(ReadError::NotHere)?;
-        if held.reads.would_fail(max_age) && reach::is_split(&self.inner) {
+        let is_behind_cut = || reach::is_split(&self.inner) || reach::is_cut_off(&self.inner);
+        if held.reads.would_fail(max_age) && is_behind_cut() {
             return Err(ReadError::Unavailable);
         }
         Ok(held)

@@ -245,6 +245,22 @@ fn the_side_of_group_0_refuses_further_reads_of_a_group_that_has_stayed_away_at_
 }
 
 #[test]
+fn a_data_centre_that_is_cut_off_refuses_further_reads_at_once() {
+    play(1..=1, 5, async |scenario| {
+        let north = scenario.world.machines[NORTH[0] as usize - 1].node().unwrap();
+        let rest = [SOUTH[0], SOUTH[1], WITNESS];
+        scenario.world.network.cut(CUT, &both(&NORTH, &rest));
+        sleep(RESUMES).await;
+        assert!(north.read(GroupId::PUBLIC).await.is_err());
+        sleep(Duration::from_millis(10)).await;
+
+        let began = Instant::now();
+        assert!(north.read(GroupId::PUBLIC).await.is_err());
+        assert_eq!(began.elapsed(), Duration::ZERO);
+    });
+}
+
+#[test]
 fn no_group_moves_to_a_side_that_cannot_serve() {
     play_beside_witness(6, async |scenario| {
         let before = scenario.leader().leadership(WALLETS);
