@@ -27,8 +27,8 @@ WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo demo-web npm-package docs build install test test-slow test-faults test-chaos test-system test-platforms test-deploy lint format tidy \
-    lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
+.PHONY: help demo demo-web npm-package docs build install test test-slow test-faults test-chaos test-firewall test-system test-platforms test-deploy \
+    lint format tidy lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -82,11 +82,15 @@ test-chaos: setup fault-tools ## five minutes of chaos; needs root
 	@rm -rf target/jepsen/slice
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis $(SLICE) --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/faults
 	target/ci/jepsen campaign --workload register,once,watch,devices --nemesis pause,transfer --seconds 11 --seed 2638 $(SKIPPED) --out target/jepsen/slice/leaders
-	$(if $(SKIPPED),{ unshare --net true && [ -w /dev/net/tun ]; } || { echo "SKIPPED: firewall needs root"; exit 0; };) \
-	    target/ci/jepsen run --workload register,once,recovery --nemesis firewall $(WITNESS) --seconds 20 --seed 2638 --out target/jepsen/slice/firewall
 	target/ci/jepsen campaign --workload register,once --nemesis hang,rot,snapshot --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/disks
 	target/ci/jepsen campaign --workload kv,control,mobile --nemesis kill --seconds 15 --seed 2638 $(SKIPPED) --out target/jepsen/slice/control
 	target/ci/jepsen campaign --workload lifecycle --nemesis kill --seconds 10 --seed 1 $(SKIPPED) --out target/jepsen/slice/lifecycle
+
+test-firewall: setup fault-tools ## recoveries and pairings behind a wrong firewall rule; needs root, and no other load
+	cargo build $(SHARED) --bin holdfast --bin jepsen
+	@rm -rf target/jepsen/firewall
+	$(if $(SKIPPED),{ unshare --net true && [ -w /dev/net/tun ]; } || { echo "SKIPPED: firewall needs root"; exit 0; };) \
+	    target/ci/jepsen run --workload register,once,recovery --nemesis firewall $(WITNESS) --seconds 20 --seed 2638 --out target/jepsen/firewall
 
 test-system: setup nextest fault-tools system-tools ## the tests with third-party servers and toolchains; needs root and micromamba
 	$(NEXTEST) --run-ignored only --profile system --test-threads $(THREADS) $(ARGS)
