@@ -10,7 +10,7 @@
 #   xtask/tools.sh platforms Ceph, Swift and the toolchains for phones, for `make test-platforms`
 #   xtask/tools.sh python    the tools that pack the wheel and test it
 #   xtask/tools.sh docs      mdBook
-#   xtask/tools.sh web       npm, for the web example
+#   xtask/tools.sh web       npm, for TypeScript and the web example
 #   xtask/tools.sh release   buildah, npm and Helm
 #   xtask/tools.sh bench     etcd, Vault, SoftHSM2 and an SD-JWT library
 #

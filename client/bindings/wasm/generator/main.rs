@@ -16,13 +16,14 @@ const SOURCES: &str = "../native/src";
 const STACK_BYTES: u32 = 8 << 20;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    if env::var("CARGO_CFG_TARGET_FAMILY")? != "wasm" {
-        println!("cargo::rerun-if-changed=generator");
-        return Ok(());
-    }
     println!("cargo::rerun-if-changed={SOURCES}");
-    println!("cargo::rustc-link-arg-cdylib=-zstack-size={STACK_BYTES}");
-    let (facade, out) = (facade::Facade::read(Path::new(SOURCES))?, env::var("OUT_DIR")?);
+    if env::var("CARGO_CFG_TARGET_FAMILY")? == "wasm" {
+        println!("cargo::rustc-link-arg-cdylib=-zstack-size={STACK_BYTES}");
+    }
+
+    // Other targets get the files too, so that check-types.sh needs no WebAssembly.
+    let facade = facade::Facade::read(Path::new(SOURCES))?;
+    let out = env::var("OUT_DIR")?;
     fs::write(Path::new(&out).join("facade.rs"), rust::generate(&facade))?;
     Ok(fs::write(Path::new(&out).join("facade.ts"), typescript::generate(&facade))?)
 }
