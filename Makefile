@@ -25,10 +25,14 @@ WITNESS := --witness --round-trip-ms 30
 WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 # Nor does the PATH of a quick test have more than the README asks for.
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
+# The modules with the longest tests of clusters. The gate has no time for them.
+LONG_TESTS := binary(load) or binary(clusters) and ( \
+    test(/^backups::(parts|rescue)::/) or test(/^cluster::(catch_up|groups|scale|slots|written_bytes)::/) \
+    or test(/^devices::slow_link::/) or test(/^repair::(gaps|read_errors|stalls)::/))
 export CARGO_TERM_COLOR ?= auto
 
-.PHONY: help demo demo-web npm-package docs build install test test-slow test-faults test-chaos test-firewall test-system test-platforms test-deploy \
-    lint format tidy lint-scripts deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
+.PHONY: help demo demo-web npm-package docs build install test test-slow test-long test-faults test-chaos test-firewall test-system test-platforms test-deploy \
+    lint format tidy lint-scripts lint-typescript deny clippy advisories fix fuzz jepsen mutants bench bench-web compilers setup nextest fault-tools system-tools
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -69,9 +73,13 @@ test: setup nextest ## the quick tests: the crates, the simulation, and each gua
 	@bash xtask/basic-path.sh target/basic-path
 	$(WITHOUT_TOOLS) $(NEXTEST) $(BASIC_PATH) --profile quick --test-threads $(THREADS) $(ARGS)
 
-test-slow: setup nextest ## all other tests that need neither root nor other programs
-	$(WITHOUT_TOOLS) $(NEXTEST) --profile quick --ignore-default-filter --filterset 'not default()' --test-threads $(THREADS) $(ARGS)
+test-slow: setup nextest ## most other tests that need neither root nor other programs
+	$(WITHOUT_TOOLS) $(NEXTEST) --profile quick --ignore-default-filter --filterset 'not default() and not ($(LONG_TESTS))' \
+	    --test-threads $(THREADS) $(ARGS)
 	$(if $(ARGS),,cargo test $(SHARED) --quiet --doc)
+
+test-long: setup nextest ## the longest of those tests; not in the gate
+	$(WITHOUT_TOOLS) $(NEXTEST) --filterset '$(LONG_TESTS)' --test-threads $(THREADS) $(ARGS)
 
 test-faults: setup nextest fault-tools ## the tests with failing disks, networks and clocks; needs root
 	$(NEXTEST) --run-ignored only --profile faults $(ARGS)
@@ -92,7 +100,7 @@ test-firewall: setup fault-tools ## recoveries and pairings behind a wrong firew
 	$(if $(SKIPPED),{ unshare --net true && [ -w /dev/net/tun ]; } || { echo "SKIPPED: firewall needs root"; exit 0; };) \
 	    target/ci/jepsen run --workload register,once,recovery --nemesis firewall $(WITNESS) --seconds 20 --seed 2638 --out target/jepsen/firewall
 
-test-system: setup nextest fault-tools system-tools ## the tests with third-party servers and toolchains; needs root and micromamba
+test-system: setup nextest fault-tools system-tools ## the tests with third-party servers and toolchains; needs root and micromamba; not in the gate
 	$(NEXTEST) --run-ignored only --profile system --test-threads $(THREADS) $(ARGS)
 
 test-platforms: setup nextest system-tools ## backups on Ceph and Swift, the packages for phones, and the client with the newest dependencies and beside a released one; not in CI
@@ -105,7 +113,7 @@ test-deploy: ## follows the manual under Kubernetes and systemd; needs root, mic
 
 # Checks of the sources
 
-lint: format tidy lint-scripts deny clippy ## all checks of the sources; needs micromamba
+lint: format tidy lint-scripts lint-typescript deny clippy ## all checks of the sources; needs micromamba
 
 format:
 	cargo fmt --all --check
@@ -119,10 +127,14 @@ lint-scripts:
 	$(TOOLS)/lint/venv/bin/ruff check --show-files | { grep -v '^$(CURDIR)/\(.*/\)\?tests/' || true; } | \
 	    xargs --no-run-if-empty $(TOOLS)/lint/venv/bin/mypy --strict --cache-dir /dev/null tests/deploy/rig/cloud.py
 	$(TOOLS)/biome/bin/biome lint --error-on-warnings
-	$(TOOLS)/workflows/bin/shellcheck client/examples/web/build.sh
+	$(TOOLS)/workflows/bin/shellcheck client/examples/web/build.sh client/bindings/check-types.sh
 	$(TOOLS)/workflows/bin/shellcheck --external-sources .ci/run xtask/basic-path.sh xtask/configure.sh xtask/release/*.sh
 	$(TOOLS)/workflows/bin/shellcheck --external-sources --source-path SCRIPTDIR deploy/systemd/*.sh tests/deploy/{,rig/}*.sh
 	$(TOOLS)/workflows/bin/actionlint -shellcheck $(TOOLS)/workflows/bin/shellcheck
+
+lint-typescript:
+	@bash xtask/tools.sh web
+	bash client/bindings/check-types.sh target/types
 
 deny: ## checks licences, sources, versions and build scripts of the dependencies
 	@bash xtask/tools.sh deny

@@ -13,6 +13,14 @@ jobs:
   gate:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run
+          - make test-long
+          # The WebAssembly compiles first, because tests beside a compiler can miss their deadlines.
+          - make npm-package test-system
     # The faults need root, network namespaces, control groups and loop devices.
     container:
       image: rust:1.95-bookworm
@@ -22,7 +30,7 @@ jobs:
         with:
           persist-credentials: false
       - uses: ./.github/actions/setup
-      - run: .ci/run
+      - run: ${{ matrix.command }}
       - uses: actions/upload-artifact@v7
         if: failure()
         with:
