@@ -178,7 +178,7 @@ fn explain(read: &Access<'_>, accesses: &[Access<'_>]) -> String {
         _ if read.value.is_some() && !accesses.iter().any(writes) => {
             ("invented", "no `put` can have written it")
         }
-        "final" => ("lost", "a later write took effect"),
+        "final" => ("lost", "a write had changed the key before this read"),
         _ => ("stale", "no order of the operations until then explains it"),
     };
     let value = read.value.map_or("nothing".to_owned(), |text| format!("{text:?}"));
