@@ -45,9 +45,10 @@ class Recipes(Test):
         self.assertEqual(answers, [block("django.md", "text")] * 4)
 
     def test_the_history_of_a_service_under_chaos_passes(self):
-        run("chaos.md")
+        verdict = run("chaos.md")
 
-        self.assertIn('"nemesis"', Path("faults.jsonl").read_text())
+        self.assertEqual(re.sub(r"\d+", "N", verdict.strip()), re.sub(r"\d+", "N", block("chaos.md", "text")))
+        self.assertIn('"nemesis"', Path("history.jsonl").read_text())
         self.assertTrue(Path("report.html").exists())
 
 
