@@ -132,6 +132,8 @@ def wrapper(function: Function, owner: str, objects: set[str], is_aio: bool) -> 
         lines, call = ["_call = _calls.Async()"], "await _objects.run_async(_call, _invocation)"
     else:
         lines, call = [], "_objects.run_offline(_invocation)"
+    if name == "put_edited":
+        lines.insert(0, "_objects.check_edited_copy(edited, read)")
     lines.append(f"_invocation = {invocation(function, owner, is_aio)}")
 
     is_opening = name in OPENING or (owner, name) == ("Users", "open")

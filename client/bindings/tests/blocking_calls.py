@@ -1,6 +1,7 @@
 """The features of the client, through blocking calls."""
 
 import array
+import copy
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -56,6 +57,19 @@ class Records(Test):
         self.assertNotIn("secret", str(replica.get("a")))
         with self.fails("Usage", "used_up"):
             new.create()
+
+    def test_an_edit_in_place_is_refused_because_it_would_store_nothing(self):
+        wallet, _ = create()
+        wallet.put(record("note", b"old"))
+        read = wallet.get("note")
+        edited = copy.deepcopy(read)
+        edited.body = b"new"
+
+        with self.fails("Usage", "invalid_argument"):
+            wallet.put_edited(edited, edited)
+        wallet.put_edited(edited, read)
+
+        self.assertEqual(wallet.get("note").body, b"new")
 
     def test_paths_and_memory_views_are_accepted(self):
         numbers = array.array("I", [1, 2, 3])

@@ -1,5 +1,6 @@
 // The exports of every entry point. facade.ts is generated from the crate `ffi`; this file adds the idioms of JavaScript.
 
+import { HoldfastError } from "./errors.js";
 import type { Event, KeyValueEvent, Transaction, TransactionBody } from "./facade.js";
 import { KeyValueWatch, SharedWallet, Watch } from "./facade.js";
 import { iterate } from "./iterate.js";
@@ -52,6 +53,17 @@ for (const name of ["transact", "update"] as const) {
     return last;
   };
 }
+
+const putEdited = SharedWallet.prototype.putEdited;
+
+// The call stores the difference between its arguments, so it would drop an edit in place without an error.
+SharedWallet.prototype.putEdited = async function (this: SharedWallet, edited, read, signal) {
+  if (read !== undefined && edited === read) {
+    const message = "putEdited got the same object twice, and stored nothing: edit a `structuredClone` of the record";
+    throw new HoldfastError("usage", "invalid_argument", message);
+  }
+  return putEdited.call(this, edited, read, signal);
+};
 
 Watch.prototype[Symbol.asyncIterator] = iterate<Event>;
 KeyValueWatch.prototype[Symbol.asyncIterator] = iterate<KeyValueEvent>;

@@ -170,6 +170,13 @@ def opening_of(path: str | os.PathLike[str], deadlines: object) -> Invocation:
     return Invocation(_native, "open_key_value", (os.fspath(path), deadlines))
 
 
+def check_edited_copy(edited: object, read: object) -> None:
+    """`put_edited` stores the difference between its arguments, so it would drop an edit in place without an error."""
+    if edited is read:
+        message = "put_edited got the same object twice, and stored nothing: edit a `copy.deepcopy` of the record"
+        raise HoldfastError.Usage(message, "invalid_argument")
+
+
 def transact(wallet: Object, name: str, transaction: type[U], body: Callable[[U], T]) -> T:
     call = Blocking()
     attempt = Body(call, body, transaction._of)

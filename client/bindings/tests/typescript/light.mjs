@@ -69,6 +69,19 @@ test("the light entry point has no credentials and no passphrases", () => {
   assert.deepEqual(missing, [undefined, undefined, undefined, undefined]);
 });
 
+test("an edit in place is refused, because it would store nothing", async () => {
+  const { browser } = await twoDevices();
+  await browser.put(note("list", "old"));
+  const read = browser.get("list");
+  const edited = structuredClone(read);
+  edited.body = Buffer.from("new");
+
+  await assert.rejects(browser.putEdited(edited, edited), { class: "usage", code: "invalid_argument" });
+  await browser.putEdited(edited, read);
+
+  assert.equal(Buffer.from(browser.get("list").body).toString(), "new");
+});
+
 test("a light device refuses each change of a received credential", async () => {
   const { phone, browser } = await twoDevices();
   await receive(phone);
