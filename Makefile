@@ -25,10 +25,11 @@ WITNESS := --witness --round-trip-ms 30
 WITHOUT_TOOLS := HOLDFAST_WITHOUT_TOOLS=1
 # Nor does the PATH of a quick test have more than the README asks for.
 BASIC_PATH := --config 'target."cfg(all())".runner = ["env", "PATH=$(CURDIR)/target/basic-path"]'
-# The modules with the longest tests of clusters. The gate has no time for them.
-LONG_TESTS := binary(load) or binary(clusters) and ( \
-    test(/^backups::(parts|rescue)::/) or test(/^cluster::(catch_up|groups|scale|slots|written_bytes)::/) \
-    or test(/^devices::slow_link::/) or test(/^repair::(gaps|read_errors|stalls)::/))
+# The topics with the longest tests, for which the gate has no time. It keeps the tests of released data and of upgrades.
+LONG_TESTS := binary(load) or test(/(^|::)(convergence|engines|forks)::/) \
+    or binary(clusters) and test(/^(backups|cluster|repair|devices::slow_link)::/) and not test(/::(released|upgrade)::/)
+# Selects among the tests that `make test` leaves out.
+NOT_QUICK := --profile quick --ignore-default-filter --test-threads $(THREADS) --filterset
 export CARGO_TERM_COLOR ?= auto
 
 .PHONY: help demo demo-web npm-package docs build install test test-slow test-long test-faults test-chaos test-firewall test-system test-platforms test-deploy \
@@ -67,19 +68,18 @@ docs: setup ## the manual as a site in target/docs/site, with a check of its lin
 	cargo doc --locked --profile ci --package holdfast-client --features testing --no-deps --quiet
 	PATH=$(TOOLS)/mdbook/bin:"$$PATH" python3 xtask/manual/build.py target/ci/holdfast target/doc target/docs
 
-# Tests. ARGS go to nextest: `make test-slow ARGS=backups::`.
+# Tests. ARGS go to nextest: `make test-slow ARGS=custody::`.
 
 test: setup nextest ## the quick tests: the crates, the simulation, and each guarantee on real nodes
 	@bash xtask/basic-path.sh target/basic-path
 	$(WITHOUT_TOOLS) $(NEXTEST) $(BASIC_PATH) --profile quick --test-threads $(THREADS) $(ARGS)
 
 test-slow: setup nextest ## most other tests that need neither root nor other programs
-	$(WITHOUT_TOOLS) $(NEXTEST) --profile quick --ignore-default-filter --filterset 'not default() and not ($(LONG_TESTS))' \
-	    --test-threads $(THREADS) $(ARGS)
+	$(WITHOUT_TOOLS) $(NEXTEST) $(NOT_QUICK) 'not default() and not ($(LONG_TESTS))' $(ARGS)
 	$(if $(ARGS),,cargo test $(SHARED) --quiet --doc)
 
-test-long: setup nextest ## the longest of those tests; not in the gate
-	$(WITHOUT_TOOLS) $(NEXTEST) --filterset '$(LONG_TESTS)' --test-threads $(THREADS) $(ARGS)
+test-long: setup nextest ## the longest of those tests: backups, changes and repairs of clusters, and load; not in the gate
+	$(WITHOUT_TOOLS) $(NEXTEST) $(NOT_QUICK) 'not default() and ($(LONG_TESTS))' $(ARGS)
 
 test-faults: setup nextest fault-tools ## the tests with failing disks, networks and clocks; needs root
 	$(NEXTEST) --run-ignored only --profile faults $(ARGS)
