@@ -89,6 +89,14 @@ class Book:
         return f"{SOURCE_URL}/{target}"
 
 
+def install_mermaid(out: Path) -> None:
+    subprocess.run(["mdbook-mermaid", "install", out], check=True, capture_output=True)
+
+    # The script draws the diagrams again after a change of theme. It has the ids of mdBook 0.4 for the theme buttons.
+    script = out / "mermaid-init.js"
+    script.write_text(re.sub(r"getElementById\((\w+Theme)\)", r"getElementById('mdbook-theme-' + \1)", script.read_text()))
+
+
 def main() -> None:
     program, api_docs, out = (Path(argument).resolve() for argument in sys.argv[1:])
     shutil.rmtree(out, ignore_errors=True)
@@ -97,7 +105,7 @@ def main() -> None:
     book.add_generated_pages(program)
 
     shutil.copy(ROOT / "docs/book.toml", out)
-    subprocess.run(["mdbook-mermaid", "install", out], check=True, capture_output=True)
+    install_mermaid(out)
     site = out / "site"
     subprocess.run(["mdbook", "build", out, "--dest-dir", site], check=True)
     pages = sorted(site.rglob("*.html"))
