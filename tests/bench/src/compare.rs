@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 pub(crate) struct Compared {
     /// Name of the ratio.
     pub(crate) name: &'static str,
-    /// Name in tables and plots.
+    /// Name in tables.
     pub(crate) label: &'static str,
     workload: &'static str,
     figure: fn(&Sample) -> Option<f64>,
 }
 
-pub(crate) const COMPARED: [Compared; 18] = [
+pub(crate) const COMPARED: [Compared; 17] = [
     Compared {
         name: "node_cpu_push_64",
         label: "node CPU per push, 64 clients, µs",
@@ -30,12 +30,6 @@ pub(crate) const COMPARED: [Compared; 18] = [
         name: "push_64",
         label: "pushes/s, 64 clients",
         workload: "push_64",
-        figure: |sample| Some(sample.figures.per_second),
-    },
-    Compared {
-        name: "push_256",
-        label: "pushes/s, 256 clients",
-        workload: "push_256",
         figure: |sample| Some(sample.figures.per_second),
     },
     Compared {

@@ -2,10 +2,8 @@
 //!
 //! Prints a table with a row for each step, and fails if a push has failed.
 
-pub(crate) mod archive;
 pub(crate) mod growth;
 pub(crate) mod history;
-pub(crate) mod layers;
 mod memory;
 mod meter;
 mod restore;

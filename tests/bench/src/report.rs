@@ -1,19 +1,18 @@
-//! Output: all figures as JSON, a Markdown table for docs/performance.md, and a plot.
+//! Output: all figures as JSON, and Markdown tables for docs/performance.md.
 
 use crate::{
     compare::{COMPARED, Measured, median, range},
     embedding::Embedding,
     hardening::Hardening,
-    holdfast::Alone,
     key_value::KeyValueFigures,
     plan::Plan,
     presentations::Presentations,
     puts::Puts,
-    slow_links::SlowLinks,
     slow_reads::SlowReads,
     text::{commit, machine, number},
     workload::Spread,
 };
+use ops::load::Figures;
 use serde_json::{Value, json};
 use std::fmt::Write;
 use time::OffsetDateTime;
@@ -23,8 +22,8 @@ pub(crate) struct Results {
     pub(crate) plan: Plan,
     pub(crate) spread: Spread,
     pub(crate) measured: Measured,
-    /// Figures without a counterpart in etcd, unless they were left out.
-    pub(crate) alone: Option<Alone>,
+    /// The recovery of a wallet on a new device, unless it was left out.
+    pub(crate) recovery: Option<Figures>,
     /// The cost of HSM, audit export and signatures, unless it was left out.
     pub(crate) hardening: Option<Hardening>,
     /// The costs of a back end, unless they were left out.
@@ -33,9 +32,9 @@ pub(crate) struct Results {
     pub(crate) key_value: Option<KeyValueFigures>,
     /// The speed of verification, unless it was left out.
     pub(crate) credentials: Option<Presentations>,
-    /// The transfers over slow links, unless they were left out.
+    /// The concurrent puts to one wallet, unless they were left out.
     pub(crate) puts: Option<Puts>,
-    pub(crate) slow_links: Option<SlowLinks>,
+    /// The rates on disks with slow reads, unless they were left out.
     pub(crate) slow_reads: Option<SlowReads>,
 }
 
@@ -53,13 +52,12 @@ impl Results {
             "vault_version": measured.vault_version,
             "ratios": measured.ratios(),
             "rounds": { "holdfast": measured.holdfast, "etcd": measured.etcd, "vault": measured.vault, "baseline": measured.baseline },
-            "alone": self.alone,
+            "recovery": self.recovery,
             "hardening": self.hardening.as_ref().map(|hardening| hardening.json(&self.plan)),
             "embedding": self.embedding.as_ref().map(|embedding| embedding.json(&self.plan)),
             "key_value": self.key_value.as_ref().map(|figures| figures.json(&self.plan)),
             "credentials": self.credentials.as_ref().map(|figures| figures.json(&self.plan)),
             "puts": self.puts.as_ref().map(|puts| puts.json(&self.plan)),
-            "slow_links": self.slow_links.as_ref().map(SlowLinks::json),
             "slow_reads": self.slow_reads.as_ref().map(SlowReads::json),
         })
     }
@@ -88,14 +86,13 @@ impl Results {
         for compared in &COMPARED {
             if let medians @ [Some(_), ..] = measured.medians(compared) {
                 let ratios = [&measured.etcd, &measured.vault]
-                    .map(|peer| range(compared.ratios(&measured.holdfast, peer)));
+                    .map(|peer| median_and_range(compared.ratios(&measured.holdfast, peer)));
                 row(compared.label, medians, ratios);
             }
         }
-        if let Some(alone) = &self.alone {
-            for (label, value) in alone.rows() {
-                row(&label, [value, None, None], ["–"; 2].map(String::from));
-            }
+        if let Some(recovery) = &self.recovery {
+            let label = "p50 of a recovery of 100 credentials, ms";
+            row(label, [Some(recovery.p50_ms), None, None], ["–"; 2].map(String::from));
         }
         if !measured.baseline.is_empty() {
             text = text + "\n" + &self.baseline_markdown();
@@ -115,13 +112,10 @@ impl Results {
         if let Some(puts) = &self.puts {
             text = text + "\n" + &puts.markdown();
         }
-        if let Some(slow_links) = &self.slow_links {
-            text = text + "\n" + &slow_links.markdown();
-        }
         if let Some(slow_reads) = &self.slow_reads {
             text = text + "\n" + &slow_reads.markdown();
         }
-        text + "\n![Holdfast, etcd and Vault](../tests/bench/results.svg)\n"
+        text
     }
 
     fn baseline_markdown(&self) -> String {
@@ -142,36 +136,13 @@ impl Results {
         }
         text
     }
+}
 
-    /// Bars of all systems for each compared figure, scaled to the longest one.
-    pub(crate) fn svg(&self) -> String {
-        const ROW: usize = 60;
-        const BARS: [(usize, &str, &str); 3] =
-            [(4, "Holdfast", "#2a7de1"), (20, "etcd", "#e1902a"), (36, "Vault", "#8a8f98")];
-        let mut text = format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"760\" height=\"{}\" \
-             font-family=\"sans-serif\" font-size=\"12\" fill=\"#777\">\n",
-            COMPARED.len() * ROW
-        );
-        for (number_of_row, compared) in COMPARED.iter().enumerate() {
-            let medians = self.measured.medians(compared);
-            let longest = medians.iter().flatten().fold(f64::MIN_POSITIVE, |a, b| a.max(*b));
-            let top = number_of_row * ROW;
-            let _ = writeln!(text, "<text x=\"0\" y=\"{}\">{}</text>", top + 31, compared.label);
-            for (median, (offset, name, color)) in medians.into_iter().zip(BARS) {
-                let Some(median) = median else { continue };
-                let (y, width) = (top + offset, 300.0 * median / longest);
-                let _ = writeln!(
-                    text,
-                    "<rect x=\"290\" y=\"{y}\" width=\"{width:.0}\" height=\"14\" fill=\"{color}\"/>\
-                     <text x=\"{:.0}\" y=\"{}\">{name} {}</text>",
-                    296.0 + width,
-                    y + 11,
-                    number(median)
-                );
-            }
-        }
-        text + "</svg>\n"
+fn median_and_range(ratios: impl Iterator<Item = f64>) -> String {
+    let ratios: Vec<f64> = ratios.collect();
+    match median(ratios.iter().copied()) {
+        Some(median) => format!("{median:.2} ({})", range(ratios.into_iter())),
+        None => "–".into(),
     }
 }
 
@@ -186,25 +157,22 @@ mod tests {
             plan,
             spread: Spread { wallets: 1_000, records: 10 },
             measured: Measured { holdfast: vec![round(1_500.0)], ..peers },
-            alone: None,
+            recovery: None,
             hardening: None,
             embedding: None,
             key_value: None,
             credentials: None,
-            slow_links: None,
             slow_reads: None,
             puts: None,
         }
     }
 
     #[test]
-    fn the_table_and_the_plot_show_all_systems() {
+    fn the_table_shows_all_systems() {
         let (etcd, vault) = (vec![round(1_000.0)], vec![round(500.0)]);
         let results = results(Measured { etcd, vault, ..Measured::default() });
-        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 500 | 1.5 | 3.0 |\n";
+        let row = "| pushes/s, 64 clients | 1,500 | 1,000 | 500 | 1.50 (1.5) | 3.00 (3.0) |\n";
         assert!(results.markdown().contains(row), "{}", results.markdown());
-        assert!(results.svg().contains("etcd 1,000</text>"), "{}", results.svg());
-        assert!(results.svg().contains("Vault 500</text>"), "{}", results.svg());
         let ratios = &results.json()["ratios"];
         for name in ["push_64", "node_cpu_device_pull", "p50_3ms", "p99_3ms"] {
             assert_eq!(ratios[name], 1.5, "{name}");

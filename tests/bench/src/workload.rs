@@ -49,10 +49,9 @@ const fn closed_loop(name: &'static str, kind: Kind, clients: usize) -> Workload
 
 pub(crate) const PUSH_64: Workload = closed_loop("push_64", Kind::Write(1), 64);
 
-pub(crate) const WORKLOADS: [Workload; 9] = [
+pub(crate) const WORKLOADS: [Workload; 8] = [
     // Its written bytes must include flushes and compactions.
     Workload { length: 4, ..PUSH_64 },
-    closed_loop("push_256", Kind::Write(1), 256),
     closed_loop("records16_64", Kind::Write(16), 64),
     closed_loop("push_1", Kind::Write(1), 1),
     closed_loop("device_push", Kind::DeviceWrite, 64),

@@ -30,7 +30,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("ops", "types crypto proto net tls audit store raft services api node atomic-file"),
     ("web", "proto net client node ops atomic-file"),
     ("cli", "types crypto proto net audit client node ops web issuer verifier atomic-file"),
-    ("bench", "types crypto proto credentials issuer client store ops jepsen testkit"),
+    ("bench", "types crypto proto credentials issuer client ops jepsen testkit"),
     ("jepsen", "types crypto proto net sync client store node ops testkit"),
     (
         "tests",
