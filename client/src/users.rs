@@ -60,7 +60,7 @@ pub struct UsersOptions {
     pub registration_token: String,
     /// The residency region of new wallets.
     pub region: u8,
-    /// Most wallets that stay open; 10,000 by default.
+    /// Most wallets that stay open; 10,000 by default. Wallets with unpushed changes stay open beyond that number.
     pub open_wallets: NonZeroUsize,
     /// Also opens states that are bound to no user. Set it only until [`Users::bind`] has migrated them.
     pub allows_unbound: bool,
@@ -114,14 +114,12 @@ impl Users {
                 codes: key,
             }
         });
-        let mut slots = LruCache::unbounded();
-        slots.resize(options.open_wallets);
         Self(Arc::new(Shared {
             client: client.clone(),
             store,
             keys: keys.collect(),
             options,
-            slots: slots.into(),
+            slots: LruCache::unbounded().into(),
         }))
     }
 

@@ -29,11 +29,26 @@ pub(super) struct Open {
 
 impl Users {
     pub(super) async fn lock_slot(&self, user: &str) -> Result<OwnedMutexGuard<Option<Arc<Open>>>> {
-        let slot = self.0.slots.lock().get_or_insert(user.to_owned(), Arc::default).clone();
+        let slot = self.slot(user);
         let (obstacle, since) = ("an earlier call still opens this user's wallet", Instant::now());
         let locked = self.0.client.deadline().wait(obstacle, slot.lock_owned()).await;
         span::note_wait(since);
         Ok(locked?)
+    }
+
+    /// Makes room by evicting the wallets that were used least recently.
+    fn slot(&self, user: &str) -> Arc<Slot> {
+        let mut slots = self.0.slots.lock();
+        let slot = slots.get_or_insert(user.to_owned(), Arc::default).clone();
+
+        let surplus = slots.len().saturating_sub(self.0.options.open_wallets.get());
+        let oldest_first = slots.iter().rev();
+        let evictable = oldest_first.filter(|(name, slot)| *name != user && can_evict(slot));
+        let evicted: Vec<String> = evictable.take(surplus).map(|(name, _)| name.clone()).collect();
+        for name in evicted {
+            slots.pop(&name);
+        }
+        slot
     }
 
     /// Evicts no other wallet.
@@ -103,4 +118,10 @@ impl Users {
             *open.row.lock() = next;
         }
     }
+}
+
+/// The cache may have the only copy of a wallet's unpushed changes. A locked slot is in use.
+fn can_evict(slot: &Slot) -> bool {
+    let Ok(slot) = slot.try_lock() else { return false };
+    slot.as_ref().is_none_or(|open| open.wallet.check_can_close().is_ok())
 }

@@ -188,6 +188,20 @@ async fn a_closed_wallet_opens_again_and_an_evicted_one_keeps_working() {
     users.open("ada").await.unwrap().delete_if("k", version).await.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_wallet_with_unpushed_changes_is_evicted_only_after_their_push() {
+    let users = Service::default().instance(&[1]);
+    let record = crate::Record::new("opaque", "licence", b"B".to_vec());
+    users.open("ada").await.unwrap().wallet().put(record).await.unwrap();
+
+    users.open("eve").await.unwrap();
+    users.open("ada").await.unwrap().wallet().push().await.unwrap();
+    users.open("eve").await.unwrap();
+
+    assert!(users.cached_wallet("ada").await.is_none());
+    assert!(users.open("ada").await.unwrap().get("licence").await.unwrap().is_some());
+}
+
 #[test]
 fn the_row_is_frozen() {
     let row = UserRow {

@@ -225,10 +225,9 @@ impl SharedWallet {
     /// in memory that has a saved state would lose such changes, so it stays open until they are pushed or discarded.
     pub async fn close(&self) -> Result<()> {
         // A refusal must not end the watches. A push in progress may still send the changes.
-        let check = || self.begin().map_or(Ok(()), |(_, core)| core.records().check_can_close());
-        if check().is_err() {
+        if self.check_can_close().is_err() {
             drop(self.await_turn(&self.deadline()).await?);
-            check()?;
+            self.check_can_close()?;
         }
         self.0.is_closed.send_replace(true);
         if self.0.is_closed.receiver_count() > 0 {
@@ -246,6 +245,11 @@ impl SharedWallet {
         *self.0.core.lock() = None;
         self.0.connection.set_session(None);
         Ok(())
+    }
+
+    /// Fails if the wallet has changes that would end with it.
+    pub(crate) fn check_can_close(&self) -> Result<()> {
+        self.begin().map_or(Ok(()), |(_, core)| core.records().check_can_close())
     }
 
     pub(crate) fn is_closed(&self) -> bool {
