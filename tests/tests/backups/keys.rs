@@ -60,6 +60,25 @@ async fn a_backup_across_a_rotation_keeps_its_epoch_and_is_refused_once_that_is_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_drill_without_wallets_warns_that_it_has_not_tested_the_key_file() {
+    let cluster = TestCluster::start(1).await;
+    let key = cluster.key_file(0);
+    let verify = format!("backup verify --from {}/archive", text(cluster.scratch()));
+    let verify = format!("{verify} --epoch-key {}", text(&key));
+
+    cluster.back_up().await;
+    let without_wallets = admin(&cluster, &verify).await;
+    cluster.create_wallet("phone").await;
+    cluster.back_up().await;
+    let with_wallet = admin(&cluster, &verify).await;
+
+    assert!(without_wallets.err.contains("NOT tested"), "{without_wallets:?}");
+    assert!(!with_wallet.err.contains("NOT tested"), "{with_wallet:?}");
+    without_wallets.succeeded();
+    with_wallet.succeeded();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_with_another_key_is_refused_before_the_first_write() {
     let (cluster, foreign) = (TestCluster::start(1).await, TestCluster::start(1).await);
     cluster.create_wallet("phone").await;

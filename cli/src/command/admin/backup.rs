@@ -232,6 +232,11 @@ async fn verify(
         warn_unless_recorded(recorded, output);
     }
     let drilled = drilled?;
+    if epoch_key.is_some() && drilled.keys == 0 {
+        output.warning(
+            "your key file is NOT tested, because this backup has no wallet; repeat the drill with a backup that has one",
+        );
+    }
     output.result(
         format!(
             "{} restores completely: {} rows, the heads of {} and the audit logs of {} groups are equal; the data keys of {} sample wallets open; restoring {} took {:.1} s",
