@@ -48,6 +48,18 @@ async function openApp(browser, recoveryCode) {
   return Object.assign(opened, {
     shows: (text) => page.waitForFunction((text) => document.querySelector("input").value === text, text),
     showsConflict: () => page.getByText(/^Conflict: /).waitFor(),
+    async settle() {
+      await page.getByRole("button", { name: "Keep the text" }).click();
+    },
+    showsNoConflict: () => page.getByText(/^Conflict: /).waitFor({ state: "hidden" }),
+    /** Lets a push fail, while the watch stays connected. */
+    async editUntilThePushFails(text) {
+      await page.route(/\/Push$/, (route) => route.abort());
+      await opened.input.fill(text);
+      await opened.input.press("Enter");
+      await page.waitForEvent("console", { predicate: (message) => message.type() === "warning", timeout: 120_000 });
+      await page.unrouteAll();
+    },
     cut: () => page.route(({ protocol }) => protocol === "https:", (route) => route.abort()),
     async reloadOnline() {
       await page.evaluate(editIsStored);
@@ -91,6 +103,11 @@ test("a stranger gets from an empty Vite project to a synced record", async (con
       await third.shows("tea");
       await first.input.press("Enter");
       await second.showsConflict();
+      await second.settle();
+      await third.showsNoConflict();
+
+      await second.editUntilThePushFails("coffee");
+      await third.shows("coffee");
     } finally {
       await Promise.all(browser.contexts().map((context) => context.close()));
       await vite.stop();
