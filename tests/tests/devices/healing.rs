@@ -1,8 +1,9 @@
 //! Devices return to a restored cluster what it has lost.
 
 use crate::devices::{names, restore};
-use client::{Class, Comparison, Healed, Record};
-use tests::{ClusterPlan, TestCluster, push_record};
+use client::{Class, Comparison, Healed, Keep, Record, Storage, Wallet};
+use std::process::Command;
+use tests::{ClusterPlan, TestCluster, binary, push_record, recover_options, run};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn devices_of_every_age_accept_the_healed_wallet() {
@@ -105,4 +106,30 @@ async fn records_of_8_mib_are_synced_restored_and_healed() {
 
     let tablet = target.add_device(&code, "tablet").await;
     assert!((0..3).all(|number| *tablet.get(&number.to_string()).unwrap().body == photo(number)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[allow(deprecated, reason = "covers the calls of released programs")]
+async fn a_merge_on_the_command_line_does_not_deny_that_it_has_reached_the_cluster() {
+    let cluster = TestCluster::start(1).await;
+    let (_, code) = cluster.create_wallet("first").await;
+    let profile = cluster.scratch().join("phone");
+    let storage = Storage::Directory(profile.clone());
+    let options = recover_options("phone", Keep::All);
+    let (mut phone, _) =
+        Wallet::recover(storage, cluster.settings(), &code, options).await.unwrap();
+    cluster.back_up().await;
+    push_record(&mut phone, "card", "after the backup").await;
+    let target = restore(&cluster, ClusterPlan::of(1), true).await;
+    let mut tablet = target.add_device(&code, "tablet").await;
+    phone.reconnect(target.settings()).unwrap();
+    drop(phone);
+
+    let mut merge = Command::new(binary());
+    merge.args(["wallet", "heal", "--merge", "--profile"]).arg(&profile);
+    let merged = run(merge).await;
+
+    assert!(merged.out.contains("are merged") && !merged.out.contains("not asked"), "{merged:?}");
+    tablet.pull().await.unwrap();
+    assert_eq!(names(&tablet), ["card"]);
 }

@@ -91,10 +91,10 @@ pub(super) async fn heal(
         Healed::Returned(records) => output.result("the servers have again what this device had synced; on your other devices run `pull`, or `heal --merge` if that reports a fork", &json!({ "healed": "returned", "records": records })),
         Healed::Merged => {
             output.result("both versions of the wallet are merged", &json!({ "healed": "merged" }));
-if !wallet.omitted()?.is_empty() {
-output.warning("this device returned only the records in its scope; merge on the other devices too");
-}
-            sync::push(wallet, None, output).await?;
+            if !wallet.omitted()?.is_empty() {
+                output.warning("this device returned only the records in its scope; merge on the other devices too");
+            }
+            sync::send_changes(wallet, None, output).await?;
         }
     }
     Ok(())

@@ -30,12 +30,27 @@ pub(super) struct WatchArgs {
     delay: Option<Duration>,
 }
 
-/// Writes the `receipt` before any result, because a closed pipe ends the program.
 pub(super) async fn push(
     wallet: &SharedWallet,
     receipt: Option<&Path>,
     output: &Output,
 ) -> Result<(), Failure> {
+    let report = send_changes(wallet, receipt, output).await?;
+    if report.commits == 0 {
+        // Its operator may have restored an older backup since.
+        output.text(
+            "the cluster was not asked by this push; `pull` checks that it still has this state",
+        );
+    }
+    Ok(())
+}
+
+/// Pushes, and shows the result. Writes the `receipt` before any result, because a closed pipe ends the program.
+pub(super) async fn send_changes(
+    wallet: &SharedWallet,
+    receipt: Option<&Path>,
+    output: &Output,
+) -> Result<PushReport, Failure> {
     refile(wallet, output).await?;
     if let Some(file) = receipt {
         // The receipt comes once, so the file must be writable before the push.
@@ -46,7 +61,10 @@ pub(super) async fn push(
     let saved = receipt.map_or(Ok(()), |file| save_receipt(wallet, file, output));
     super::migration::update(wallet, output).await;
     let partial = match pushed {
-        Ok(report) => return show_pushed(wallet, &report, &[], &Value::Null, output).and(saved),
+        Ok(report) => {
+            show_pushed(wallet, &report, &[], &Value::Null, output)?;
+            return saved.map(|()| report);
+        }
         Err(partial) => partial,
     };
     let over = partial
@@ -102,12 +120,7 @@ fn show_pushed(
             "new_phone": new_phone,
         }),
     );
-    if *commits == 0 && unsent.is_empty() {
-        // Its operator may have restored an older backup since.
-        output.text(
-            "the cluster was not asked by this push; `pull` checks that it still has this state",
-        );
-    } else {
+    if *commits > 0 || !unsent.is_empty() {
         output.text(new_phone);
     }
     Ok(())
