@@ -54,7 +54,7 @@ fn on_a_terminal_a_recovery_asks_before_it_revokes() {
         return testkit::skip(NO_TERMINAL);
     };
     assert_eq!(refused.code, 1, "{}", refused.out);
-    refused.shows(&["\"phone\"", "add-device", "--keep", "nothing was changed"]);
+    refused.shows(&["\"phone\"", "add-device", "--keep", "restore", "nothing was changed"]);
     assert_eq!(phone.members(), ["phone"], "nothing was sent");
     new.run(&["list"]).fails(2, &[]);
 

@@ -222,6 +222,7 @@ fn confirm(plan: &RecoveryReport) -> Result<(), Failure> {
     }
     let question = format!(
         "This recovery revokes these devices for good:\n  {}\n\
+         They can then send no changes that the cluster lacks, such as those that a restore of a backup has lost.\n\
          To keep them all, answer no and use `wallet add-device`; to keep some, name them with --keep.\n\
          Revoke them?",
         revoked_devices(plan).join("\n  ")
