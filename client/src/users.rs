@@ -60,7 +60,8 @@ pub struct UsersOptions {
     pub registration_token: String,
     /// The residency region of new wallets.
     pub region: u8,
-    /// Most wallets that stay open; 10,000 by default. Wallets with unpushed changes stay open beyond that number.
+    /// Most wallets that stay open; 10,000 by default. Wallets that are in use or have unpushed changes stay open
+    /// beyond that number.
     pub open_wallets: NonZeroUsize,
     /// Also opens states that are bound to no user. Set it only until [`Users::bind`] has migrated them.
     pub allows_unbound: bool,

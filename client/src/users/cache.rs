@@ -8,6 +8,7 @@ use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 use super::row::{Origin, UserRow};
 use super::{Result, Users};
 use crate::deadline::Deadline;
+use crate::error::Class;
 use crate::key_value::KeyValue;
 use crate::runtime::Instant;
 use crate::span;
@@ -16,7 +17,7 @@ use crate::wallet::SharedWallet;
 /// Its lock lets the concurrent requests of a user share one creation and one load.
 pub(super) type Slot = Queue<Option<Arc<Open>>>;
 
-/// An evicted wallet closes with its last handle.
+/// A wallet in the cache.
 pub(super) struct Open {
     user: String,
     wallet: SharedWallet,
@@ -76,11 +77,13 @@ impl Users {
     async fn cached(&self, user: &str, row: &UserRow) -> Result<Arc<Open>> {
         let (key, origin) = (self.key_of(row)?, row.origin()?);
         let mut slot = self.lock_slot(user).await?;
-        if let Some(open) =
-            slot.as_ref().filter(|open| open.origin == origin && !open.wallet.is_closed())
-        {
-            return Ok(open.clone());
+        if let Some(open) = slot.as_ref().filter(|open| !open.wallet.is_closed()) {
+            if open.origin == origin {
+                return Ok(open.clone());
+            }
+            push_before_reload(&open.wallet).await?;
         }
+
         let wallet = self.load(user, &row.saved_state()?, key).await?;
         wallet.complete_heads_later();
         let open = Open {
@@ -120,8 +123,33 @@ impl Users {
     }
 }
 
-/// The cache may have the only copy of a wallet's unpushed changes. A locked slot is in use.
-fn can_evict(slot: &Slot) -> bool {
+/// The cache may have the only copy of a wallet's unpushed changes, and a request that uses the wallet can make more.
+///
+/// A request takes the slot, then its [`Open`], and then a handle, each before it drops the previous one. So the checks
+/// follow that order.
+fn can_evict(slot: &Arc<Slot>) -> bool {
+    if Arc::strong_count(slot) > 1 {
+        return false;
+    }
     let Ok(slot) = slot.try_lock() else { return false };
-    slot.as_ref().is_none_or(|open| open.wallet.check_can_close().is_ok())
+    let Some(open) = slot.as_ref() else { return true };
+
+    let is_in_use = Arc::strong_count(open) > 1 || open.wallet.has_other_handles();
+    !is_in_use && open.wallet.check_can_close().is_ok()
+}
+
+/// A wallet that is loaded again has only the changes that the cluster has. Changes that the cluster does not accept,
+/// as after [`Users::accept_restore`], must not keep the user from the wallet.
+async fn push_before_reload(wallet: &SharedWallet) -> Result<()> {
+    if wallet.check_can_close().is_ok() {
+        return Ok(());
+    }
+    match wallet.push().await {
+        Err(error) if error.class() == Class::Unavailable => return Err(error.into()),
+        Err(error) => {
+            tracing::warn!(wallet = %wallet.id(), code = error.code(), "unpushed changes dropped");
+        }
+        Ok(_) => {}
+    }
+    Ok(())
 }

@@ -177,7 +177,7 @@ async fn an_old_handle_undoes_neither_a_rotation_nor_a_forgotten_code() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_closed_wallet_opens_again_and_an_evicted_one_keeps_working() {
+async fn a_closed_wallet_opens_again_and_a_handle_outlasts_other_users() {
     let users = Service::default().instance(&[1]);
     users.open("ada").await.unwrap().wallet().close().await.unwrap();
 
@@ -200,6 +200,69 @@ async fn a_wallet_with_unpushed_changes_is_evicted_only_after_their_push() {
 
     assert!(users.cached_wallet("ada").await.is_none());
     assert!(users.open("ada").await.unwrap().get("licence").await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wallet_is_not_evicted_while_a_request_may_still_change_it() {
+    let users = Service::default().instance(&[1]);
+    let wallet = users.open("ada").await.unwrap().wallet().clone();
+    users.open("eve").await.unwrap();
+
+    wallet.put(crate::Record::new("opaque", "licence", b"B".to_vec())).await.unwrap();
+    drop(wallet);
+    users.open("ada").await.unwrap().wallet().push().await.unwrap();
+
+    assert!(users.open("ada").await.unwrap().get("licence").await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_requests_of_more_users_than_fit_lose_no_local_change() {
+    const NAMES: [&str; 3] = ["ada", "bob", "eve"];
+    let users = Service::default().instance(&[1]);
+    let request = async |number: usize| {
+        sleep(MS * number as u32).await;
+        let record = crate::Record::new("opaque", number.to_string(), b"B".to_vec());
+        let wallet = users.open(NAMES[number % 3]).await?.wallet().clone();
+        sleep(5 * MS).await;
+        Ok::<_, UsersError>(wallet.put(record).await?)
+    };
+
+    try_join_all((0..30).map(request)).await.unwrap();
+
+    for name in NAMES {
+        let store = users.open(name).await.unwrap();
+        assert_eq!(store.wallet().push().await.unwrap().written, 10, "{name}");
+    }
+    users.open("new").await.unwrap();
+    assert_eq!(users.0.slots.lock().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_the_row_loses_no_unpushed_change() {
+    let service = Service::default();
+    let (users, job) = (service.instance(&[1]), service.instance(&[1]));
+    let record = crate::Record::new("opaque", "licence", b"B".to_vec());
+    users.open("ada").await.unwrap().wallet().put(record).await.unwrap();
+
+    job.forget_recovery_code("ada").await.unwrap();
+    users.open("ada").await.unwrap().wallet().push().await.unwrap();
+
+    assert!(job.open("ada").await.unwrap().get("licence").await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn unpushed_changes_do_not_keep_an_instance_from_an_accepted_restore() {
+    let service = Service::default();
+    let users = service.instance(&[1]);
+    let store = users.open("ada").await.unwrap();
+    let backup = service.cluster.state().wallets.clone();
+    store.put("lost", "").await.unwrap();
+    store.wallet().put(crate::Record::new("opaque", "unpushed", [])).await.unwrap();
+    service.cluster.state().wallets = backup;
+
+    service.instance(&[1]).accept_restore("ada").await.unwrap();
+
+    assert_eq!(users.open("ada").await.unwrap().get("lost").await.unwrap(), None);
 }
 
 #[test]

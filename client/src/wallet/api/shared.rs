@@ -252,6 +252,10 @@ impl SharedWallet {
         self.begin().map_or(Ok(()), |(_, core)| core.records().check_can_close())
     }
 
+    pub(crate) fn has_other_handles(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         *self.0.is_closed.borrow()
     }
