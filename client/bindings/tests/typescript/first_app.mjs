@@ -51,6 +51,7 @@ async function openApp(browser, recoveryCode) {
     async settle() {
       await page.getByRole("button", { name: "Keep the text" }).click();
     },
+    offersSettling: () => page.getByRole("button", { name: "Keep the text" }).isVisible(),
     showsNoConflict: () => page.getByText(/^Conflict: /).waitFor({ state: "hidden" }),
     /** Lets a push fail, while the watch stays connected. */
     async editUntilThePushFails(text) {
@@ -103,6 +104,10 @@ test("a stranger gets from an empty Vite project to a synced record", async (con
       await third.shows("tea");
       await first.input.press("Enter");
       await second.showsConflict();
+      await second.input.fill("unsaved");
+      assert.equal(await second.offersSettling(), false, "a click would save this text as a conflict, and drop it");
+      await second.input.press("Enter");
+      await third.shows("unsaved");
       await second.settle();
       await third.showsNoConflict();
 
