@@ -28,6 +28,14 @@ async function editIsStored() {
   database.close();
 }
 
+/** Runs in the page. The user types the second text while the app still stores the first. */
+function saveAndTypeOn([saved, typed]) {
+  const input = document.querySelector("input");
+  input.value = saved;
+  input.dispatchEvent(new Event("change"));
+  input.value = typed;
+}
+
 /** Opens the app in a new browser profile, and answers its first question. */
 async function openApp(browser, recoveryCode) {
   const [nodePage, appPage] = [...guide.matchAll(/<(http.*?)>/g)].map(([, url]) => url);
@@ -38,6 +46,7 @@ async function openApp(browser, recoveryCode) {
   await page.waitForURL(nodePage);
 
   const opened = { input: page.getByRole("textbox") };
+  const keepButton = page.getByRole("button", { name: "Keep the text" });
   page.on("dialog", (dialog) => {
     opened.code = dialog.defaultValue();
     return dialog.accept(recoveryCode);
@@ -48,10 +57,10 @@ async function openApp(browser, recoveryCode) {
   return Object.assign(opened, {
     shows: (text) => page.waitForFunction((text) => document.querySelector("input").value === text, text),
     showsConflict: () => page.getByText(/^Conflict: /).waitFor(),
-    async settle() {
-      await page.getByRole("button", { name: "Keep the text" }).click();
-    },
-    offersSettling: () => page.getByRole("button", { name: "Keep the text" }).isVisible(),
+    settle: () => keepButton.click(),
+    endDoubleClick: () => keepButton.dispatchEvent("click", { detail: 2 }),
+    offersSettling: () => keepButton.isVisible(),
+    saveAndTypeOn: (saved, typed) => page.evaluate(saveAndTypeOn, [saved, typed]),
     showsNoConflict: () => page.getByText(/^Conflict: /).waitFor({ state: "hidden" }),
     /** Lets a push fail, while the watch stays connected. */
     async editUntilThePushFails(text) {
@@ -104,12 +113,19 @@ test("a stranger gets from an empty Vite project to a synced record", async (con
       await third.shows("tea");
       await first.input.press("Enter");
       await second.showsConflict();
+      await second.endDoubleClick();
       await second.input.fill("unsaved");
       assert.equal(await second.offersSettling(), false, "a click would save this text as a conflict, and drop it");
       await second.input.press("Enter");
       await third.shows("unsaved");
+      assert.equal(await third.offersSettling(), true, "a double click drops a conflict that the user has not seen");
       await second.settle();
       await third.showsNoConflict();
+
+      await second.saveAndTypeOn("co", "cocoa");
+      await third.shows("co");
+      await second.input.dispatchEvent("change");
+      await third.shows("cocoa");
 
       await second.editUntilThePushFails("coffee");
       await third.shows("coffee");
