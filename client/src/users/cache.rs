@@ -8,7 +8,7 @@ use tokio::sync::{Mutex as Queue, OwnedMutexGuard};
 use super::row::{Origin, UserRow};
 use super::{Result, Users};
 use crate::deadline::Deadline;
-use crate::error::Class;
+use crate::error::{Class, ClientError};
 use crate::key_value::KeyValue;
 use crate::runtime::Instant;
 use crate::span;
@@ -77,14 +77,19 @@ impl Users {
     async fn cached(&self, user: &str, row: &UserRow) -> Result<Arc<Open>> {
         let (key, origin) = (self.key_of(row)?, row.origin()?);
         let mut slot = self.lock_slot(user).await?;
+        let mut refusal = None;
         if let Some(open) = slot.as_ref().filter(|open| !open.wallet.is_closed()) {
             if open.origin == origin {
                 return Ok(open.clone());
             }
-            push_before_reload(&open.wallet).await?;
+            refusal = push_before_reload(&open.wallet).await?;
         }
 
+        // If this fails, the old copy stays in the cache with its changes.
         let wallet = self.load(user, &row.saved_state()?, key).await?;
+        if let Some(refusal) = refusal {
+            tracing::warn!(wallet = %wallet.id(), code = refusal.code(), "unpushed changes dropped");
+        }
         wallet.complete_heads_later();
         let open = Open {
             user: user.to_owned(),
@@ -139,17 +144,13 @@ fn can_evict(slot: &Arc<Slot>) -> bool {
 }
 
 /// A wallet that is loaded again has only the changes that the cluster has. Changes that the cluster does not accept,
-/// as after [`Users::accept_restore`], must not keep the user from the wallet.
-async fn push_before_reload(wallet: &SharedWallet) -> Result<()> {
+/// as after [`Users::accept_restore`], must not keep the user from the wallet. Returns the error that refused them.
+async fn push_before_reload(wallet: &SharedWallet) -> Result<Option<ClientError>> {
     if wallet.check_can_close().is_ok() {
-        return Ok(());
+        return Ok(None);
     }
     match wallet.push().await {
-        Err(error) if error.class() == Class::Unavailable => return Err(error.into()),
-        Err(error) => {
-            tracing::warn!(wallet = %wallet.id(), code = error.code(), "unpushed changes dropped");
-        }
-        Ok(_) => {}
+        Err(error) if error.class() == Class::Unavailable => Err(error.into()),
+        pushed => Ok(pushed.err()),
     }
-    Ok(())
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use proptest::prelude::*;
 use tokio::time::{sleep, timeout};
+use tracing::subscriber::NoSubscriber;
+use tracing_subscriber::util::SubscriberInitExt;
 
 use super::*;
 use crate::testing::Cluster;
@@ -251,6 +253,22 @@ async fn a_change_of_the_row_loses_no_unpushed_change() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_change_of_the_row_during_an_outage_loses_no_unpushed_change() {
+    let service = Service::default();
+    let (users, job) = (service.instance(&[1]), service.instance(&[1]));
+    let record = crate::Record::new("opaque", "licence", b"B".to_vec());
+    users.open("ada").await.unwrap().wallet().put(record).await.unwrap();
+
+    service.cluster.set_reachable(false);
+    job.forget_recovery_code("ada").await.unwrap();
+    assert!(users.open("ada").await.is_err());
+    service.cluster.set_reachable(true);
+    users.open("ada").await.unwrap();
+
+    assert!(job.open("ada").await.unwrap().get("licence").await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn unpushed_changes_do_not_keep_an_instance_from_an_accepted_restore() {
     let service = Service::default();
     let users = service.instance(&[1]);
@@ -263,6 +281,32 @@ async fn unpushed_changes_do_not_keep_an_instance_from_an_accepted_restore() {
     service.instance(&[1]).accept_restore("ada").await.unwrap();
 
     assert_eq!(users.open("ada").await.unwrap().get("lost").await.unwrap(), None);
+}
+
+/// An operator who reads that the changes are dropped may restart the only instance that can heal the wallet.
+#[tokio::test(start_paused = true)]
+async fn the_log_reports_dropped_changes_only_when_they_are_gone() {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let has_warned = || std::fs::read_to_string(&log).unwrap().contains("unpushed changes dropped");
+    // With one subscriber only, `tracing` lets the threads of other tests turn events off for good.
+    let _second = tracing::Dispatch::new(NoSubscriber::new());
+    let _guard = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).set_default();
+
+    let service = Service::default();
+    let users = service.instance(&[1]);
+    let store = users.open("ada").await.unwrap();
+    let backup = service.cluster.state().wallets.clone();
+    store.put("lost", "").await.unwrap();
+    store.wallet().put(crate::Record::new("opaque", "unpushed", [])).await.unwrap();
+    users.forget_recovery_code("ada").await.unwrap();
+    service.cluster.state().wallets = backup;
+
+    assert!(users.open("ada").await.is_err());
+    assert!(!has_warned());
+
+    users.accept_restore("ada").await.unwrap();
+    users.open("ada").await.unwrap();
+    assert!(has_warned());
 }
 
 #[test]
